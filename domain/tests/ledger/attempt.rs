@@ -2,54 +2,55 @@
 //! same account nonce, so at most one can take effect. A signature may exist that nobody has shown. So
 //! a transfer fails only once every signer that an attempt named has abstained.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Command, Rule, Spends,
     transfer::{Abstention, AttemptRefused},
     wallet::Funds,
 };
 
-fn available(book: &Book) -> u128 {
-    book.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
+fn available(ledger: &TestLedger) -> u128 {
+    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
 }
 
-fn status(book: &Book, n: u8) -> &'static str {
-    book.state.transfers[&transfer(n)].name()
+fn status(ledger: &TestLedger, n: u8) -> &'static str {
+    ledger.state.transfers[&transfer(n)].name()
 }
 
 #[test]
 fn attempts_are_numbered_and_all_spend_the_same() {
-    let mut book = Book::funded();
-    book.refused(book.attempt(1, 1), Rule::TransferState);
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.refused(book.attempt(1, 1), Rule::TransferState);
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.refused(book.attempt(1, 2), Rule::AttemptState);
-    book.put(book.attempt(1, 1)).unwrap();
-    assert_eq!(book.put(book.attempt(1, 1)), Ok(vec![]), "a repeated step is no news");
-    book.refused(book.attempt(1, 3), Rule::AttemptState);
-    let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(1, 2) else {
+    let mut ledger = TestLedger::funded();
+    ledger.refused(ledger.attempt(1, 1), Rule::TransferState);
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.refused(ledger.attempt(1, 1), Rule::TransferState);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.refused(ledger.attempt(1, 2), Rule::AttemptState);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    assert_eq!(ledger.execute(ledger.attempt(1, 1)), Ok(vec![]), "a repeated step is no news");
+    ledger.refused(ledger.attempt(1, 3), Rule::AttemptState);
+    let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
-    let Funds::Coins(coins) = &book.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
+    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
         unreachable!()
     };
     let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
-    book.refused(
+    ledger.refused(
         Command::AuthoriseAttempt { transfer, attempt, spends: other },
         Rule::WalletReserved,
     );
-    book.put(book.attempt(1, 2)).unwrap();
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::AttemptState);
-    assert_eq!(book.authorised(1, 2), Ok(()));
+    ledger.execute(ledger.attempt(1, 2)).unwrap();
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::AttemptState);
+    assert_eq!(ledger.authorised(1, 2), Ok(()));
 }
 
 #[test]
 fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
-    let mut book = Book::funded();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
+    let mut ledger = TestLedger::funded();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let wrong = |signers: Vec<u8>| {
-        let Command::AuthoriseAttempt { transfer, mut attempt, spends } = book.attempt(1, 1) else {
+        let Command::AuthoriseAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 1)
+        else {
             unreachable!()
         };
         attempt.signers = signers.into_iter().map(signer).collect();
@@ -57,42 +58,42 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     };
     let commands = [vec![], vec![1], vec![1, 1], vec![1, 4], vec![1, 2, 3]].map(wrong);
     for command in commands {
-        book.refused(command, Rule::AttemptState);
+        ledger.refused(command, Rule::AttemptState);
     }
-    let Command::AuthoriseAttempt { transfer, attempt, spends } = book.attempt(1, 1) else {
+    let Command::AuthoriseAttempt { transfer, attempt, spends } = ledger.attempt(1, 1) else {
         unreachable!()
     };
     let mut other = attempt.clone();
     other.key = TOKEN_KEY;
     let spend = spends.clone();
-    book.refused(
+    ledger.refused(
         Command::AuthoriseAttempt { transfer, attempt: other, spends: spend },
         Rule::KeyState,
     );
     let mut other = attempt;
     other.fee = Amount::new(1_001);
-    book.refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, Rule::FeeCap);
+    ledger.refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, Rule::FeeCap);
 }
 
 #[test]
 fn a_coin_or_account_nonce_is_set_aside_once() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for (first, second, wallet) in [(1, 2, LTC_WALLET), (3, 4, ETH_WALLET)] {
-        book.approve_transfer(first, wallet, 1_000);
-        book.approve_transfer(second, wallet, 1_000);
-        let Command::AuthoriseAttempt { spends, .. } = book.attempt(first, 1) else {
+        ledger.approve_transfer(first, wallet, 1_000);
+        ledger.approve_transfer(second, wallet, 1_000);
+        let Command::AuthoriseAttempt { spends, .. } = ledger.attempt(first, 1) else {
             unreachable!()
         };
-        book.put(book.attempt(first, 1)).unwrap();
-        let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(second, 1) else {
+        ledger.execute(ledger.attempt(first, 1)).unwrap();
+        let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(second, 1) else {
             unreachable!()
         };
         let steal = Command::AuthoriseAttempt { transfer, attempt, spends };
-        book.refused(steal, Rule::WalletReserved);
-        book.put(book.attempt(second, 1)).unwrap();
+        ledger.refused(steal, Rule::WalletReserved);
+        ledger.execute(ledger.attempt(second, 1)).unwrap();
     }
-    book.approve_transfer(5, LTC_WALLET, 1_000);
-    let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(5, 1) else {
+    ledger.approve_transfer(5, LTC_WALLET, 1_000);
+    let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(5, 1) else {
         unreachable!()
     };
     for spends in [Spends::Utxos(vec![]), Spends::AccountNonce(0)] {
@@ -102,26 +103,26 @@ fn a_coin_or_account_nonce_is_set_aside_once() {
             Spends::Utxos(_) => Rule::WalletReserved,
             Spends::AccountNonce(_) | Spends::Balance { .. } => Rule::WalletState,
         };
-        book.refused(command, rule);
+        ledger.refused(command, rule);
     }
 }
 
 #[test]
 fn a_wallet_pays_no_more_than_it_has() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     // The account covers it, but the wallet doesn't, because its deposits were spent elsewhere.
-    book.start_signing(1, ETH_WALLET, 900_000);
-    book.put(signed(1, 1)).unwrap();
-    book.approve_transfer(2, ETH_WALLET, 890_000);
+    ledger.start_signing(1, ETH_WALLET, 900_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.approve_transfer(2, ETH_WALLET, 890_000);
     let deposit = seen(ETH_WALLET, 3, 600_000).0;
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.refused(book.attempt(2, 1), Rule::WalletFunds);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.refused(ledger.attempt(2, 1), Rule::WalletFunds);
 }
 
 #[test]
 fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
     let refuse = |attempt| Command::RecordRefusal {
         transfer: transfer(1),
         refused: AttemptRefused {
@@ -131,53 +132,53 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
             reason: "the fee".to_owned(),
         },
     };
-    book.refused(refuse(2), Rule::AttemptState);
-    assert_eq!(book.put(refuse(1)).unwrap().len(), 1);
-    assert_eq!(book.put(refuse(1)), Ok(vec![]));
+    ledger.refused(refuse(2), Rule::AttemptState);
+    assert_eq!(ledger.execute(refuse(1)).unwrap().len(), 1);
+    assert_eq!(ledger.execute(refuse(1)), Ok(vec![]));
 }
 
 #[test]
 fn the_chains_steps_come_in_order_and_may_be_repeated() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.refused(broadcast(1, 1), Rule::TransferState);
-    book.refused(confirm(1, 1, 1_000, None), Rule::TransferState);
-    book.refused(signed(1, 2), Rule::AttemptState);
-    book.put(signed(1, 1)).unwrap();
-    assert_eq!(book.put(signed(1, 1)), Ok(vec![]));
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.refused(broadcast(1, 1), Rule::TransferState);
+    ledger.refused(confirm(1, 1, 1_000, None), Rule::TransferState);
+    ledger.refused(signed(1, 2), Rule::AttemptState);
+    ledger.execute(signed(1, 1)).unwrap();
+    assert_eq!(ledger.execute(signed(1, 1)), Ok(vec![]));
     // After a signature, the next attempt must cost more. This one costs the same.
-    book.refused(book.attempt(1, 2), Rule::AttemptState);
-    book.refused(fail(1), Rule::TransferState);
-    book.refused(broadcast(1, 2), Rule::AttemptState);
-    book.put(broadcast(1, 1)).unwrap();
-    assert_eq!(book.put(broadcast(1, 1)), Ok(vec![]));
-    book.refused(confirm(1, 2, 1_000, None), Rule::AttemptState);
-    book.put(confirm(1, 1, 1_000, None)).unwrap();
-    assert_eq!(book.put(confirm(1, 1, 1_000, None)), Ok(vec![]));
-    book.refused(fail(1), Rule::TransferState);
-    book.refused(signed(9, 1), Rule::TransferState);
+    ledger.refused(ledger.attempt(1, 2), Rule::AttemptState);
+    ledger.refused(fail(1), Rule::TransferState);
+    ledger.refused(broadcast(1, 2), Rule::AttemptState);
+    ledger.execute(broadcast(1, 1)).unwrap();
+    assert_eq!(ledger.execute(broadcast(1, 1)), Ok(vec![]));
+    ledger.refused(confirm(1, 2, 1_000, None), Rule::AttemptState);
+    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
+    assert_eq!(ledger.execute(confirm(1, 1, 1_000, None)), Ok(vec![]));
+    ledger.refused(fail(1), Rule::TransferState);
+    ledger.refused(signed(9, 1), Rule::TransferState);
 }
 
 #[test]
 fn only_the_approved_payment_can_confirm() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(signed(1, 1)).unwrap();
-    book.refused(confirm(1, 1, 999, None), Rule::AmountInvalid);
-    book.refused(confirm(1, 1, 1_001, None), Rule::AmountInvalid);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.refused(confirm(1, 1, 999, None), Rule::AmountInvalid);
+    ledger.refused(confirm(1, 1, 1_001, None), Rule::AmountInvalid);
     let Command::ConfirmTransfer { transfer, mut confirmed, change } = confirm(1, 1, 1_000, None)
     else {
         unreachable!()
     };
     confirmed.fee = Amount::new(1_001);
-    book.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::FeeCap);
+    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::FeeCap);
 }
 
 /// These are the signers that any of its attempts named.
 #[test]
 fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
     let promise = |n: u8| abstention(1, signer(n));
     let forged = Abstention { signature: promise(3).signature, ..promise(1) };
     let other = Abstention { signer: signer(3), ..abstention(2, signer(3)) };
@@ -191,41 +192,42 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
         vec![forged, promise(3)],
         vec![promise(1), other],
     ] {
-        book.refused(fail_with(1, few), Rule::TransferAbstentions);
+        ledger.refused(fail_with(1, few), Rule::TransferAbstentions);
     }
-    let mut again = book.clone();
+    let mut again = ledger.clone();
     let Command::AuthoriseAttempt { transfer, mut attempt, spends } = again.attempt(1, 2) else {
         unreachable!()
     };
     attempt.signers = vec![signer(1), signer(2)];
-    again.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    again.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
     again.refused(fail_with(1, vec![promise(1), promise(2)]), Rule::TransferAbstentions);
-    again.put(fail_with(1, vec![promise(1), promise(2), promise(3)])).unwrap();
-    book.put(fail_with(1, vec![promise(1), promise(3)])).unwrap();
-    assert_eq!(status(&book, 1), "failed");
+    again.execute(fail_with(1, vec![promise(1), promise(2), promise(3)])).unwrap();
+    ledger.execute(fail_with(1, vec![promise(1), promise(3)])).unwrap();
+    assert_eq!(status(&ledger, 1), "failed");
 }
 
 /// Its approvals can't be used again.
 #[test]
 fn a_failed_transfer_gives_everything_back() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-        book.approve_transfer(n, wallet, 1_000);
+        ledger.approve_transfer(n, wallet, 1_000);
         if n == 1 {
-            book.put(book.attempt(n, 1)).unwrap();
+            ledger.execute(ledger.attempt(n, 1)).unwrap();
         }
-        book.put(book.fail(n)).unwrap();
-        assert_eq!(status(&book, n), "failed");
-        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "voided");
-        assert!(book.authorised(n, 1).is_err());
-        book.refused(book.attempt(n, 1), Rule::TransferState);
+        ledger.execute(ledger.fail(n)).unwrap();
+        assert_eq!(status(&ledger, n), "failed");
+        assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "voided");
+        assert!(ledger.authorised(n, 1).is_err());
+        ledger.refused(ledger.attempt(n, 1), Rule::TransferState);
     }
-    assert_eq!(available(&book), 1_800_000);
+    assert_eq!(available(&ledger), 1_800_000);
     // The next transfer uses the nonce that was released.
-    book.start_signing(3, ETH_WALLET, 1_000);
-    book.put(book.fail(3)).unwrap();
-    book.start_signing(4, ETH_WALLET, 1_000);
-    let Funds::Balance(balance) = &book.state.wallets[&ETH_WALLET].holding().unwrap().funds else {
+    ledger.start_signing(3, ETH_WALLET, 1_000);
+    ledger.execute(ledger.fail(3)).unwrap();
+    ledger.start_signing(4, ETH_WALLET, 1_000);
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
+    else {
         unreachable!()
     };
     assert_eq!(balance.reserved[&transfer(4)].account_nonce, Some(0));
@@ -234,27 +236,28 @@ fn a_failed_transfer_gives_everything_back() {
 
 #[test]
 fn a_transaction_of_the_bitcoin_family_never_fails_on_its_chain() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(signed(1, 1)).unwrap();
-    book.refused(fail_on_chain(1, 1), Rule::TransferState);
-    book.put(broadcast(1, 1)).unwrap();
-    book.refused(fail_on_chain(1, 1), Rule::TransferState);
-    book.put(confirm(1, 1, 1_000, None)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.execute(broadcast(1, 1)).unwrap();
+    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
 }
 
 #[test]
 fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
-    let mut book = Book::funded();
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.refused(fail_on_chain(1, 1), Rule::TransferState);
-    book.put(signed(1, 1)).unwrap();
-    book.refused(fail_on_chain(1, 2), Rule::AttemptState);
-    book.put(fail_on_chain(1, 1)).unwrap();
-    assert_eq!(status(&book, 1), "failed");
-    let claim = book.state.accounts[&ETH_ACCOUNT].claim().unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.refused(fail_on_chain(1, 2), Rule::AttemptState);
+    ledger.execute(fail_on_chain(1, 1)).unwrap();
+    assert_eq!(status(&ledger, 1), "failed");
+    let claim = ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap();
     assert_eq!((claim.total.units(), claim.pending().units()), (1_799_700, 0));
-    let Funds::Balance(balance) = &book.state.wallets[&ETH_WALLET].holding().unwrap().funds else {
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
+    else {
         unreachable!()
     };
     assert_eq!((balance.of(ETH).amount.units(), balance.lowest_nonce()), (1_799_700, 1));

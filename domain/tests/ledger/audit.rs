@@ -1,52 +1,52 @@
 //! Dates, change, fees and approvals that a hostile server can't claim. It writes the log, but every
 //! signer decides each command again, and accepts no entry with what is refused here.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{Amount, Command, Rule, Timestamp, statement::Answer};
 
 #[test]
 fn an_answer_is_dated_before_its_proposal_expires() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let expires_at = book.in_an_hour();
-    let answer = book.answer(transfer_proposal(1), ANN, Answer::Approve);
-    let mut late = book.clone();
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let expires_at = ledger.in_an_hour();
+    let answer = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
+    let mut late = ledger.clone();
     late.now = expires_at;
     late.refused(answer.clone(), Rule::ProposalExpiry);
-    book.now = Timestamp::from_micros(expires_at.micros() - 1);
-    book.put(answer).unwrap();
+    ledger.now = Timestamp::from_micros(expires_at.micros() - 1);
+    ledger.execute(answer).unwrap();
 }
 
 #[test]
 fn a_request_does_not_outlive_the_policy() {
-    let book = Book::funded();
+    let ledger = TestLedger::funded();
     let ask = |seconds| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         maker: MAKER,
-        expires_at: book.now.plus_seconds(seconds),
+        expires_at: ledger.now.plus_seconds(seconds),
     };
     for seconds in [1, 86_400] {
-        book.clone().put(ask(seconds)).unwrap();
+        ledger.clone().execute(ask(seconds)).unwrap();
     }
-    book.clone().refused(ask(10 * 86_400), Rule::ProposalExpiry);
+    ledger.clone().refused(ask(10 * 86_400), Rule::ProposalExpiry);
 }
 
 #[test]
 fn a_proposal_expires_at_its_time_and_not_before() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let expire = Command::ExpireProposal { proposal: transfer_proposal(1) };
-    book.refused(expire.clone(), Rule::ProposalExpiry);
-    book.wait(3_600);
-    book.put(expire).unwrap();
+    ledger.refused(expire.clone(), Rule::ProposalExpiry);
+    ledger.wait(3_600);
+    ledger.execute(expire).unwrap();
 }
 
 #[test]
 fn change_comes_from_the_transfers_own_transaction() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 500_000);
-    book.put(signed(1, 1)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 500_000);
+    ledger.execute(signed(1, 1)).unwrap();
     let confirm = confirm(1, 1, 500_000, Some(7_000));
     let Command::ConfirmTransfer { transfer, confirmed, change } = confirm.clone() else {
         unreachable!()
@@ -55,37 +55,37 @@ fn change_comes_from_the_transfers_own_transaction() {
     foreign[0].outpoint.txid = "7".repeat(64).into();
     for change in [foreign, [change.clone(), change].concat()] {
         let confirmed = confirmed.clone();
-        book.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::WalletState);
+        ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::WalletState);
     }
-    book.put(confirm).unwrap();
+    ledger.execute(confirm).unwrap();
 }
 
 #[test]
 fn a_transfer_that_failed_on_its_chain_keeps_to_its_fee_cap() {
-    let mut book = Book::funded();
-    book.start_signing(1, ETH_WALLET, 500_000);
-    book.put(signed(1, 1)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 500_000);
+    ledger.execute(signed(1, 1)).unwrap();
     let mut failed = fail_on_chain(1, 1);
     if let Command::FailTransferOnChain { fee, .. } = &mut failed {
         *fee = Amount::new(1_001);
     }
-    book.refused(failed, Rule::FeeCap);
-    book.put(fail_on_chain(1, 1)).unwrap();
+    ledger.refused(failed, Rule::FeeCap);
+    ledger.execute(fail_on_chain(1, 1)).unwrap();
 }
 
 #[test]
 fn approvals_of_a_failed_transfer_do_not_count_for_another_one() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let old_answer = book.answer(transfer_proposal(1), ANN, Answer::Approve);
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    book.put(book.fail(1)).unwrap();
-    book.put(book.request(2, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let old_answer = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    ledger.execute(ledger.fail(1)).unwrap();
+    ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
     let Command::AnswerProposal { answer, approver, key, evidence, .. } = old_answer else {
         unreachable!()
     };
     let again =
         Command::AnswerProposal { proposal: transfer_proposal(2), answer, approver, key, evidence };
-    book.refused(again, Rule::ApprovalSignature);
+    ledger.refused(again, Rule::ApprovalSignature);
 }

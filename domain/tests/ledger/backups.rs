@@ -2,7 +2,7 @@
 //! so the log has only the signer's report of it. Signers sign these reports, so that a server can't
 //! invent a backup. A backup is of one epoch, and can't restore a share of another.
 
-use crate::{book::*, names::*};
+use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, PersonId, ProposalId, Rule, SignerId, Timestamp,
@@ -43,15 +43,15 @@ fn practice(holder: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
 }
 
 /// A share that was backed up, and a drill an hour later.
-pub(crate) fn drilled() -> Book {
-    let mut book = Book::funded();
-    book.put(signed_backup(report(signer(1), book.now))).unwrap();
-    book.wait(3_600);
-    book.put(signed_drill(practice(signer(1), book.now))).unwrap();
-    book
+pub(crate) fn drilled() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
+    ledger.wait(3_600);
+    ledger.execute(signed_drill(practice(signer(1), ledger.now))).unwrap();
+    ledger
 }
 
-fn restore(book: &Book) -> Command {
+fn restore(ledger: &TestLedger) -> Command {
     let change = KeyChange {
         key: FROST_KEY,
         dropped: BTreeSet::from([signer(1)]),
@@ -59,65 +59,65 @@ fn restore(book: &Book) -> Command {
         helpers: Vec::new(),
     };
     let proposal = ProposalId(Uuid::from_u128(0xd0));
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at }
 }
 
 #[test]
 fn backups_and_drills_are_signed_by_the_signer() {
-    let mut book = drilled();
-    let active = book.state.keys[&FROST_KEY].existing().unwrap().clone();
+    let mut ledger = drilled();
+    let active = ledger.state.keys[&FROST_KEY].existing().unwrap().clone();
     assert_eq!(active.backups[&signer(1)].officers, OFFICERS);
-    assert_eq!(active.drilled[&signer(1)], book.now);
-    book.wait(60);
-    let mut forged = signed_backup(report(signer(2), book.now));
+    assert_eq!(active.drilled[&signer(1)], ledger.now);
+    ledger.wait(60);
+    let mut forged = signed_backup(report(signer(2), ledger.now));
     if let Command::BackUpKey { backed_up, .. } = &mut forged {
         backed_up.officers.swap(0, 1);
     }
-    book.refused(forged, Rule::KeyBackup);
-    let mut altered = signed_drill(practice(signer(1), book.now));
+    ledger.refused(forged, Rule::KeyBackup);
+    let mut altered = signed_drill(practice(signer(1), ledger.now));
     if let Command::DrillKey { drilled, .. } = &mut altered {
         drilled.officers = vec![ANN, CAT];
     }
-    book.refused(altered, Rule::KeyBackup);
+    ledger.refused(altered, Rule::KeyBackup);
 }
 
 /// An older report is refused.
 #[test]
 fn a_repeated_report_changes_nothing() {
-    let mut book = drilled();
-    let history = book.history.len();
-    let backed_up = book.state.keys[&FROST_KEY].existing().unwrap().backups[&signer(1)].clone();
+    let mut ledger = drilled();
+    let history = ledger.history.len();
+    let backed_up = ledger.state.keys[&FROST_KEY].existing().unwrap().backups[&signer(1)].clone();
     let taken_at = backed_up.taken_at;
-    book.put(Command::BackUpKey { key: FROST_KEY, backed_up }).unwrap();
-    let drill = signed_drill(practice(signer(1), book.now));
-    book.put(drill.clone()).unwrap();
-    assert_eq!(book.history.len(), history);
-    book.refused(signed_drill(practice(signer(1), taken_at)), Rule::KeyBackup);
+    ledger.execute(Command::BackUpKey { key: FROST_KEY, backed_up }).unwrap();
+    let drill = signed_drill(practice(signer(1), ledger.now));
+    ledger.execute(drill.clone()).unwrap();
+    assert_eq!(ledger.history.len(), history);
+    ledger.refused(signed_drill(practice(signer(1), taken_at)), Rule::KeyBackup);
     let other = BackedUp { threshold: 3, ..report(signer(1), taken_at) };
     let three = vec![Bytes(vec![2; 33]); 3];
-    book.refused(signed_backup(BackedUp { commitment: three, ..other }), Rule::KeyBackup);
+    ledger.refused(signed_backup(BackedUp { commitment: three, ..other }), Rule::KeyBackup);
     // A later backup replaces it, and needs its own drill.
-    book.wait(60);
-    book.put(signed_backup(report(signer(1), book.now))).unwrap();
-    assert!(book.state.keys[&FROST_KEY].existing().unwrap().drilled.is_empty());
-    book.refused(drill, Rule::KeyBackup);
+    ledger.wait(60);
+    ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
+    assert!(ledger.state.keys[&FROST_KEY].existing().unwrap().drilled.is_empty());
+    ledger.refused(drill, Rule::KeyBackup);
 }
 
 #[test]
 fn a_report_of_the_future_or_of_last_week_is_refused() {
-    let mut book = Book::funded();
-    let now = book.now;
+    let mut ledger = TestLedger::funded();
+    let now = ledger.now;
     // A signer's clock may be 10 minutes ahead.
-    book.refused(signed_backup(report(signer(1), now.plus_seconds(601))), Rule::KeyBackup);
-    book.wait(8 * 86_400);
-    book.refused(signed_backup(report(signer(1), now)), Rule::KeyBackup);
+    ledger.refused(signed_backup(report(signer(1), now.plus_seconds(601))), Rule::KeyBackup);
+    ledger.wait(8 * 86_400);
+    ledger.refused(signed_backup(report(signer(1), now)), Rule::KeyBackup);
 }
 
 #[test]
 fn a_backup_has_known_officers_and_needs_two() {
-    let book = Book::funded();
-    let right = || report(signer(1), book.now);
+    let ledger = TestLedger::funded();
+    let right = || report(signer(1), ledger.now);
     let stranger = PersonId(Uuid::from_u128(0x999));
     for wrong in [
         BackedUp { officers: vec![ANN, stranger, BEN], ..right() },
@@ -129,15 +129,15 @@ fn a_backup_has_known_officers_and_needs_two() {
         BackedUp { epoch: 2, ..right() },
         BackedUp { signer: signer(4), ..right() },
     ] {
-        book.clone().refused(signed_backup(wrong), Rule::KeyBackup);
+        ledger.clone().refused(signed_backup(wrong), Rule::KeyBackup);
     }
 }
 
 /// A backup is current if it is of the present shares.
 #[test]
 fn a_drill_needs_enough_officers_of_a_current_backup() {
-    let book = drilled();
-    let at = book.now.plus_seconds(60);
+    let ledger = drilled();
+    let at = ledger.now.plus_seconds(60);
     let right = || practice(signer(1), at);
     for wrong in [
         RecoveryDrilled { officers: vec![ANN], ..right() },
@@ -146,27 +146,27 @@ fn a_drill_needs_enough_officers_of_a_current_backup() {
         RecoveryDrilled { epoch: 2, ..right() },
         RecoveryDrilled { signer: signer(2), ..right() },
     ] {
-        book.clone().refused(signed_drill(wrong), Rule::KeyBackup);
+        ledger.clone().refused(signed_drill(wrong), Rule::KeyBackup);
     }
 }
 
 #[test]
 fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
-    let mut without = Book::funded();
+    let mut without = TestLedger::funded();
     let ask = restore(&without);
     without.refused(ask, Rule::KeyBackup);
-    let mut book = drilled();
-    let ask = restore(&book);
-    book.put(ask).unwrap();
-    let change = book.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
+    let mut ledger = drilled();
+    let ask = restore(&ledger);
+    ledger.execute(ask).unwrap();
+    let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
     assert_eq!(change.holders.len(), 3);
     assert!(!change.approved);
-    book.approve(change.proposal, &[ANN, BEN]);
+    ledger.approve(change.proposal, &[ANN, BEN]);
     // The quorum agreed to use a backup, not helpers.
     let helpers = vec![signer(2), signer(3)];
     let reason = "no officer came".to_owned();
     let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason };
-    book.refused(retry, Rule::CeremonyPlan);
+    ledger.refused(retry, Rule::CeremonyPlan);
 }
 
 /// No reader accepts a log in which the server has changed a report.

@@ -1,9 +1,9 @@
 //! Batches: one transaction pays several approved transfers. Members have the numbers from 1 on, and each pays 1 000.
 
 use crate::{
-    book::*,
     commands::*,
     institution::OLA,
+    ledger::*,
     names::*,
     observers::with_observers,
     stuck::{abandon, authorise_return, cancelled, change, pay, sign, transaction_id, undo},
@@ -27,9 +27,9 @@ const DEPOSITED: u128 = 1_800_000;
 const OTHER_PAYEE: &str = "rltc1qother";
 
 /// A log with two destinations.
-fn with_two_destinations() -> Book {
-    let mut book = Book::with_officers();
-    crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0xb2)), |policy| {
+fn with_two_destinations() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0xb2)), |policy| {
         let network = LTC.network();
         let other = Destination {
             network,
@@ -41,26 +41,28 @@ fn with_two_destinations() -> Book {
         policy.cancellation_fees.insert(network, Amount::new(9_000));
     });
     // The destinations have cooled off.
-    book.wait(3_600);
-    book
+    ledger.wait(3_600);
+    ledger
 }
 
-fn approve(book: &mut Book, n: u8, intent: Intent) {
+fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     let proposal = transfer_proposal(n);
-    let expires_at = book.in_an_hour();
-    book.put(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
+    let expires_at = ledger.in_an_hour();
+    ledger
+        .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        .unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
 }
 
 /// Approves a transfer for each fee cap. The first one pays [`OTHER_PAYEE`].
-fn approved(caps: &[u128]) -> Book {
-    let mut book = with_two_destinations();
+fn approved(caps: &[u128]) -> TestLedger {
+    let mut ledger = with_two_destinations();
     for (n, cap) in (1..).zip(caps) {
         let usual = Intent { fee_cap: Amount::new(*cap), ..intent(n, LTC_WALLET, 1_000) };
         let destination = if n == 1 { address(OTHER_PAYEE) } else { usual.destination.clone() };
-        approve(&mut book, n, Intent { destination, ..usual });
+        approve(&mut ledger, n, Intent { destination, ..usual });
     }
-    book
+    ledger
 }
 
 fn utxo(deposit: u8) -> OutPoint {
@@ -81,10 +83,10 @@ fn batch(members: &[u8], fee: u128) -> Command {
 }
 
 /// Three members with a cap of 1 000, in a batch whose first attempt costs 500.
-fn signing() -> Book {
-    let mut book = approved(&[1_000; 3]);
-    book.put(batch(&[1, 2, 3], 500)).unwrap();
-    book
+fn signing() -> TestLedger {
+    let mut ledger = approved(&[1_000; 3]);
+    ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
+    ledger
 }
 
 fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
@@ -105,30 +107,34 @@ fn settle(n: u8) -> Command {
     Command::SettleTransfer { transfer: transfer(n) }
 }
 
-fn propose(book: &Book, subject: Subject) -> (ProposalId, Command) {
-    let proposal = ProposalId(Uuid::from_u128(0x7000 + u128::from(book.state.head.position.get())));
-    (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at: book.in_an_hour() })
+fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
+    let proposal =
+        ProposalId(Uuid::from_u128(0x7000 + u128::from(ledger.state.head.position.get())));
+    (
+        proposal,
+        Command::Propose { proposal, subject, maker: MAKER, expires_at: ledger.in_an_hour() },
+    )
 }
 
-fn agree(book: &mut Book, subject: Subject) {
-    let (proposal, command) = propose(book, subject);
-    book.put(command).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
+fn agree(ledger: &mut TestLedger, subject: Subject) {
+    let (proposal, command) = propose(ledger, subject);
+    ledger.execute(command).unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
 }
 
-fn freeze_first_member(book: &mut Book) {
+fn freeze_first_member(ledger: &mut TestLedger) {
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Destination { network: LTC.network(), address: address(OTHER_PAYEE) };
     let reason = "a report of theft".to_owned();
-    book.put(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
 }
 
-fn states(book: &Book) -> [&'static str; 3] {
-    [1, 2, 3].map(|n| book.state.transfers[&transfer(n)].name())
+fn states(ledger: &TestLedger) -> [&'static str; 3] {
+    [1, 2, 3].map(|n| ledger.state.transfers[&transfer(n)].name())
 }
 
-fn fee_of(book: &Book, n: u8) -> u128 {
-    let Transfer::Confirmed(payment) = &book.state.transfers[&transfer(n)] else {
+fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
+    let Transfer::Confirmed(payment) = &ledger.state.transfers[&transfer(n)] else {
         panic!("unpaid")
     };
     payment.confirmed.fee.units()
@@ -136,105 +142,105 @@ fn fee_of(book: &Book, n: u8) -> u128 {
 
 /// Checks the client's balance and holds, and that the books have what the wallet's UTXOs have.
 #[track_caller]
-fn check_books(book: &Book, spent: u128, held: u128) {
-    let claim = book.state.accounts[&LTC_ACCOUNT].claim().unwrap();
+fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
+    let claim = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap();
     assert_eq!((claim.total.units(), claim.pending().units()), (DEPOSITED - spent, held));
-    let funds = book.state.wallets[&LTC_WALLET].holding().unwrap().funds.total(LTC);
-    let custody = book.debit_balance(LedgerAccount::Custody(LTC_WALLET));
+    let funds = ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds.total(LTC);
+    let custody = ledger.debit_balance(LedgerAccount::Custody(LTC_WALLET));
     assert_eq!(u128::try_from(custody).unwrap(), funds.units());
 }
 
-fn story(book: &Book, n: u8) -> Vec<&'static str> {
-    let events = book.history.iter().flat_map(|recorded| &recorded.events);
+fn story(ledger: &TestLedger, n: u8) -> Vec<&'static str> {
+    let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
     let own = events.filter(|(stream, _)| *stream == Stream::Transfer(transfer(n)));
     own.map(|(_, event)| event.kind()).collect()
 }
 
 /// A log with the command and every event of batches.
-pub(crate) fn everything() -> Book {
-    let mut book = signing();
-    book.put(book.fail(BATCH)).unwrap();
-    book
+pub(crate) fn everything() -> TestLedger {
+    let mut ledger = signing();
+    ledger.execute(ledger.fail(BATCH)).unwrap();
+    ledger
 }
 
 #[test]
 fn a_member_has_the_story_of_a_single_payment() {
-    let mut book = signing();
-    book.authorised(BATCH, 1).unwrap();
+    let mut ledger = signing();
+    ledger.authorised(BATCH, 1).unwrap();
     for step in [sign(BATCH, 1), broadcast(BATCH, 1), confirm_batch(1, 3_000, 500)] {
-        book.put(step).unwrap();
+        ledger.execute(step).unwrap();
     }
-    assert_eq!([1, 2, 3].map(|n| fee_of(&book, n)), [167, 167, 166]);
-    check_books(&book, 3_500, 0);
-    book.put(settle(BATCH)).unwrap();
+    assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [167, 167, 166]);
+    check_books(&ledger, 3_500, 0);
+    ledger.execute(settle(BATCH)).unwrap();
     let expected = "requested approved batched attempt-authorised attempt-signed attempt-broadcast \
                     confirmed settled";
-    assert_eq!(story(&book, 2).join(" ").replace("transfer.", ""), expected);
-    assert!(book.state.open_transfers.is_empty() && book.state.opened_at.is_empty());
+    assert_eq!(story(&ledger, 2).join(" ").replace("transfer.", ""), expected);
+    assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
 }
 
 #[test]
 fn nobody_pays_more_than_their_fee_cap() {
     for (fee, shares) in [(3, [1, 1, 1]), (901, [400, 100, 401]), (1_600, [1_000, 100, 500])] {
-        let mut book = approved(&[1_000, 100, 500]);
-        book.refused(batch(&[1, 2, 3], 1_601), Rule::FeeCap);
+        let mut ledger = approved(&[1_000, 100, 500]);
+        ledger.refused(batch(&[1, 2, 3], 1_601), Rule::FeeCap);
         for step in [batch(&[1, 2, 3], fee), sign(BATCH, 1), confirm_batch(1, 3_000, fee)] {
-            book.put(step).unwrap();
+            ledger.execute(step).unwrap();
         }
-        assert_eq!([1, 2, 3].map(|n| fee_of(&book, n)), shares);
-        check_books(&book, 3_000 + fee, 0);
+        assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), shares);
+        check_books(&ledger, 3_000 + fee, 0);
     }
 }
 
 #[test]
 fn only_simple_approved_payments_join() {
-    let mut book = approved(&[1_000; 2]);
-    approve(&mut book, 3, Intent { includes_fee: true, ..intent(3, LTC_WALLET, 5_000) });
-    book.approve_transfer(4, ETH_WALLET, 1_000);
-    book.put(book.request(5, LTC_WALLET, 1_000)).unwrap();
-    book.approve_transfer(6, LTC_WALLET, 1_000);
-    book.put(book.attempt(6, 1)).unwrap();
+    let mut ledger = approved(&[1_000; 2]);
+    approve(&mut ledger, 3, Intent { includes_fee: true, ..intent(3, LTC_WALLET, 5_000) });
+    ledger.approve_transfer(4, ETH_WALLET, 1_000);
+    ledger.execute(ledger.request(5, LTC_WALLET, 1_000)).unwrap();
+    ledger.approve_transfer(6, LTC_WALLET, 1_000);
+    ledger.execute(ledger.attempt(6, 1)).unwrap();
     for members in [&[][..], &[1, 1], &[1, 3], &[1, 4], &[1, 5], &[1, 6], &[1, 9]] {
-        book.refused(batch_spending(BATCH, members, 500, utxo(2)), Rule::TransferState);
+        ledger.refused(batch_spending(BATCH, members, 500, utxo(2)), Rule::TransferState);
     }
-    book.refused(batch_spending(2, &[1], 500, utxo(2)), Rule::IdTaken);
-    book.refused(batch(&[1, 2], 500), Rule::WalletReserved);
-    freeze_first_member(&mut book);
-    book.refused(batch_spending(BATCH, &[1, 2], 500, utxo(2)), Rule::Frozen);
+    ledger.refused(batch_spending(2, &[1], 500, utxo(2)), Rule::IdTaken);
+    ledger.refused(batch(&[1, 2], 500), Rule::WalletReserved);
+    freeze_first_member(&mut ledger);
+    ledger.refused(batch_spending(BATCH, &[1, 2], 500, utxo(2)), Rule::Frozen);
 }
 
 #[test]
 fn a_member_is_paid_and_ended_only_by_its_batch() {
-    let mut book = signing();
+    let mut ledger = signing();
     let stopped = Stopped { person: OLA, reason: "a report".to_owned() };
     let spends = Spends::Utxos(vec![utxo(2)]);
     let attempt = attempt_of(LTC_WALLET, 2);
     for command in [
         Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends },
         batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(2)),
-        book.fail(1),
+        ledger.fail(1),
         sign(1, 1),
         Command::CancelTransfer { transfer: transfer(1), person: MAKER },
         Command::StopTransfer { transfer: transfer(1), stopped },
-        propose(&book, abandon(1)).1,
+        propose(&ledger, abandon(1)).1,
     ] {
-        book.refused(command, Rule::TransferState);
+        ledger.refused(command, Rule::TransferState);
     }
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::WalletReserved);
-    book.put(sign(BATCH, 1)).unwrap();
-    book.put(confirm_batch(1, 3_000, 500)).unwrap();
-    book.refused(settle(1), Rule::TransferState);
-    assert!(book.put(undo(1)).is_err());
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::WalletReserved);
+    ledger.execute(sign(BATCH, 1)).unwrap();
+    ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
+    ledger.refused(settle(1), Rule::TransferState);
+    assert!(ledger.execute(undo(1)).is_err());
 }
 
 /// With UTXOs of its own, a member's end would erase what accounts must spend after a cancellation.
 #[test]
 fn a_members_repeated_attempt_reserves_no_utxos() {
-    let mut book = signing();
-    let attempt = book.state.transfers[&transfer(1)].attempts().unwrap().current.clone();
+    let mut ledger = signing();
+    let attempt = ledger.state.transfers[&transfer(1)].attempts().unwrap().current.clone();
     let spends = Spends::Utxos(vec![utxo(2)]);
     let repeated = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
-    book.refused(repeated, Rule::TransferState);
+    ledger.refused(repeated, Rule::TransferState);
 }
 
 #[test]
@@ -247,11 +253,11 @@ fn signers_check_each_member_and_name_the_bad_one() {
     let mut policy = standing_policy(&unlisted);
     policy.version += 1;
     policy.destinations.pop();
-    unlisted.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    for (book, rule) in
+    unlisted.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    for (ledger, rule) in
         [(&frozen, Rule::Frozen), (&expired, Rule::SignerExpired), (&unlisted, Rule::SignerPolicy)]
     {
-        let refusal = book.authorised(BATCH, 1).unwrap_err();
+        let refusal = ledger.authorised(BATCH, 1).unwrap_err();
         assert_eq!(refusal.rule, rule, "{refusal}");
         assert!(refusal.reason.contains(&transfer(1).to_string()), "{refusal}");
     }
@@ -259,165 +265,165 @@ fn signers_check_each_member_and_name_the_bad_one() {
 
 #[test]
 fn members_of_an_unsigned_batch_are_paid_alone() {
-    let mut book = signing();
-    book.refused(fail(BATCH), Rule::TransferAbstentions);
-    book.put(book.fail(BATCH)).unwrap();
-    assert_eq!(states(&book), ["approved"; 3]);
-    check_books(&book, 0, 6_000);
-    book.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), Rule::TransferState);
-    book.put(book.attempt(1, 1)).unwrap();
-    book.authorised(1, 1).unwrap();
+    let mut ledger = signing();
+    ledger.refused(fail(BATCH), Rule::TransferAbstentions);
+    ledger.execute(ledger.fail(BATCH)).unwrap();
+    assert_eq!(states(&ledger), ["approved"; 3]);
+    check_books(&ledger, 0, 6_000);
+    ledger.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), Rule::TransferState);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    ledger.authorised(1, 1).unwrap();
 }
 
 #[test]
 fn the_members_of_a_batch_never_change() {
-    let mut book = signing();
-    book.refused(batch(&[2, 3], 400), Rule::IdTaken);
-    book.put(book.fail(BATCH)).unwrap();
-    book.refused(batch(&[2, 3], 400), Rule::IdTaken);
+    let mut ledger = signing();
+    ledger.refused(batch(&[2, 3], 400), Rule::IdTaken);
+    ledger.execute(ledger.fail(BATCH)).unwrap();
+    ledger.refused(batch(&[2, 3], 400), Rule::IdTaken);
 }
 
 #[test]
 fn a_frozen_member_waits_alone_once_signers_abstain() {
-    let mut book = signing();
-    freeze_first_member(&mut book);
-    book.put(book.fail(BATCH)).unwrap();
-    book.refused(book.attempt(1, 1), Rule::Frozen);
-    book.put(book.attempt(2, 1)).unwrap();
-    book.authorised(2, 1).unwrap();
-    assert_eq!(states(&book), ["approved", "signing", "approved"]);
-    check_books(&book, 0, 6_000);
+    let mut ledger = signing();
+    freeze_first_member(&mut ledger);
+    ledger.execute(ledger.fail(BATCH)).unwrap();
+    ledger.refused(ledger.attempt(1, 1), Rule::Frozen);
+    ledger.execute(ledger.attempt(2, 1)).unwrap();
+    ledger.authorised(2, 1).unwrap();
+    assert_eq!(states(&ledger), ["approved", "signing", "approved"]);
+    check_books(&ledger, 0, 6_000);
 }
 
 /// Otherwise a server could have them paid alone, against the quorum's decision.
 #[test]
 fn abstentions_dont_revive_members_of_an_abandoned_batch() {
-    let mut book = signing();
-    agree(&mut book, abandon(BATCH));
-    book.put(book.fail(BATCH)).unwrap();
-    assert_eq!(states(&book), ["failed"; 3]);
-    check_books(&book, 0, 0);
+    let mut ledger = signing();
+    agree(&mut ledger, abandon(BATCH));
+    ledger.execute(ledger.fail(BATCH)).unwrap();
+    assert_eq!(states(&ledger), ["failed"; 3]);
+    check_books(&ledger, 0, 0);
 }
 
 #[test]
 fn a_hidden_attempt_on_the_chain_pays_all_members() {
-    let mut book = signing();
-    book.put(authorise_return(&book, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
-    book.refused(book.fail(BATCH), Rule::TransferState);
+    let mut ledger = signing();
+    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.refused(ledger.fail(BATCH), Rule::TransferState);
     let transaction = transaction_id(BATCH, 1);
     let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction };
-    book.put(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
+    ledger.execute(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
     let confirm = confirm_batch(1, 3_000, 500);
     for step in [confirm.clone(), undo(BATCH), confirm, settle(BATCH)] {
-        book.put(step).unwrap();
+        ledger.execute(step).unwrap();
     }
-    assert_eq!(states(&book), ["confirmed"; 3]);
-    check_books(&book, 3_500, 0);
+    assert_eq!(states(&ledger), ["confirmed"; 3]);
+    check_books(&ledger, 3_500, 0);
 }
 
 #[test]
 fn a_members_raised_cap_lets_the_batch_cost_more() {
-    let mut book = signing();
-    book.put(sign(BATCH, 1)).unwrap();
-    book.refused(pay(&book, BATCH, 2, 3_001), Rule::FeeCap);
+    let mut ledger = signing();
+    ledger.execute(sign(BATCH, 1)).unwrap();
+    ledger.refused(pay(&ledger, BATCH, 2, 3_001), Rule::FeeCap);
     let raise = |n| RaiseFeeCap { transfer: transfer(n), fee_cap: Amount::new(4_000) };
-    assert!(book.put(propose(&book, raise(BATCH).into()).1).is_err());
-    agree(&mut book, raise(2).into());
-    book.put(pay(&book, BATCH, 2, 5_000)).unwrap();
-    book.authorised(BATCH, 2).unwrap();
-    book.put(sign(BATCH, 2)).unwrap();
-    book.put(confirm_batch(2, 3_000, 5_000)).unwrap();
-    assert_eq!([1, 2, 3].map(|n| fee_of(&book, n)), [1_000, 3_000, 1_000]);
-    check_books(&book, 8_000, 0);
+    assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
+    agree(&mut ledger, raise(2).into());
+    ledger.execute(pay(&ledger, BATCH, 2, 5_000)).unwrap();
+    ledger.authorised(BATCH, 2).unwrap();
+    ledger.execute(sign(BATCH, 2)).unwrap();
+    ledger.execute(confirm_batch(2, 3_000, 5_000)).unwrap();
+    assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [1_000, 3_000, 1_000]);
+    check_books(&ledger, 8_000, 0);
 }
 
 #[test]
 fn a_cancellation_ends_all_members() {
-    let mut book = signing();
-    book.put(sign(BATCH, 1)).unwrap();
-    freeze_first_member(&mut book);
-    let cancel = authorise_return(&book, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
-    book.refused(cancel.clone(), Rule::TransferState);
-    agree(&mut book, abandon(BATCH));
-    book.put(cancel).unwrap();
-    book.authorised(BATCH, 2).unwrap();
-    book.put(sign(BATCH, 2)).unwrap();
-    book.put(cancelled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
-    assert_eq!(states(&book), ["abandoned"; 3]);
-    check_books(&book, 3_000, 0);
-    assert_eq!(book.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
-    assert!(book.state.opened_at.is_empty());
+    let mut ledger = signing();
+    ledger.execute(sign(BATCH, 1)).unwrap();
+    freeze_first_member(&mut ledger);
+    let cancel = authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
+    ledger.refused(cancel.clone(), Rule::TransferState);
+    agree(&mut ledger, abandon(BATCH));
+    ledger.execute(cancel).unwrap();
+    ledger.authorised(BATCH, 2).unwrap();
+    ledger.execute(sign(BATCH, 2)).unwrap();
+    ledger.execute(cancelled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
+    assert_eq!(states(&ledger), ["abandoned"; 3]);
+    check_books(&ledger, 3_000, 0);
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
+    assert!(ledger.state.opened_at.is_empty());
 }
 
 /// Otherwise a server could call a paid batch cancelled, pay one member again, and the others with other UTXOs.
 #[test]
 fn all_money_of_a_cancelled_batch_must_spend_its_output() {
-    let mut book = signing();
-    book.put(authorise_return(&book, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
-    book.put(sign(BATCH, 2)).unwrap();
-    book.put(cancelled(BATCH, 2, 600, change(BATCH, 2, 599_400))).unwrap();
-    book.approve_transfer(4, LTC_WALLET, 1_000);
-    book.refused(batch_spending(OTHER_BATCH, &[4], 500, utxo(2)), Rule::Cancellation);
+    let mut ledger = signing();
+    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.execute(sign(BATCH, 2)).unwrap();
+    ledger.execute(cancelled(BATCH, 2, 600, change(BATCH, 2, 599_400))).unwrap();
+    ledger.approve_transfer(4, LTC_WALLET, 1_000);
+    ledger.refused(batch_spending(OTHER_BATCH, &[4], 500, utxo(2)), Rule::Cancellation);
     let returned = change(BATCH, 2, 0).remove(0).outpoint;
-    book.put(batch_spending(OTHER_BATCH, &[4], 500, returned)).unwrap();
-    book.put(sign(OTHER_BATCH, 1)).unwrap();
+    ledger.execute(batch_spending(OTHER_BATCH, &[4], 500, returned)).unwrap();
+    ledger.execute(sign(OTHER_BATCH, 1)).unwrap();
     let change = change(OTHER_BATCH, 1, 597_900);
-    book.put(crate::stuck::confirm_attempt(OTHER_BATCH, 1, None, 500, change)).unwrap();
-    let needed = book.state.cancellations.spent_next(LTC_ACCOUNT, LTC_WALLET);
+    ledger.execute(crate::stuck::confirm_attempt(OTHER_BATCH, 1, None, 500, change)).unwrap();
+    let needed = ledger.state.cancellations.spent_next(LTC_ACCOUNT, LTC_WALLET);
     assert_eq!(needed, [transaction_id(OTHER_BATCH, 1).as_str()].into());
 }
 
 #[test]
 fn a_reorganisation_holds_each_members_money_again() {
-    let mut book = signing();
+    let mut ledger = signing();
     for step in [sign(BATCH, 1), confirm_batch(1, 3_000, 500), undo(BATCH)] {
-        book.put(step).unwrap();
+        ledger.execute(step).unwrap();
     }
-    assert_eq!(states(&book), ["broadcast"; 3]);
-    check_books(&book, 0, 3_500);
-    book.refused(pay(&book, BATCH, 2, 900), Rule::TransferState);
-    book.put(confirm_batch(1, 3_000, 500)).unwrap();
-    check_books(&book, 3_500, 0);
+    assert_eq!(states(&ledger), ["broadcast"; 3]);
+    check_books(&ledger, 0, 3_500);
+    ledger.refused(pay(&ledger, BATCH, 2, 900), Rule::TransferState);
+    ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
+    check_books(&ledger, 3_500, 0);
 }
 
 #[test]
 fn members_fail_if_others_spent_the_batchs_utxos() {
-    let mut book = signing();
-    book.put(sign(BATCH, 1)).unwrap();
+    let mut ledger = signing();
+    ledger.execute(sign(BATCH, 1)).unwrap();
     let foreign =
         ForeignTransaction { transaction: txid(9), utxos: vec![utxo(1)], next_nonce: None };
     let subject = Abandon { transfer: transfer(BATCH), excluded_by: Some(foreign) };
-    let (proposal, command) = propose(&book, subject.into());
-    book.put(command).unwrap();
-    let statement = book.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
+    let (proposal, command) = propose(&ledger, subject.into());
+    ledger.execute(command).unwrap();
+    let statement = ledger.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
     assert!(
         statement.contains(&format!("to {OTHER_PAYEE}, transfer {}", transfer(1))),
         "{statement}"
     );
     assert!(statement.contains("must not make any of the payments below"), "{statement}");
-    book.approve(proposal, &[ANN, BEN]);
-    assert_eq!(states(&book), ["failed"; 3]);
-    assert!(book.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().is_zero());
+    ledger.approve(proposal, &[ANN, BEN]);
+    assert_eq!(states(&ledger), ["failed"; 3]);
+    assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().is_zero());
 }
 
 #[test]
 fn observers_must_see_the_batch_before_it_ends() {
-    let mut book = with_observers(approved(&[1_000; 3]));
-    book.put(batch(&[1, 2, 3], 500)).unwrap();
-    book.put(authorise_return(&book, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
-    book.put(sign(BATCH, 2)).unwrap();
-    book.refused(cancelled(BATCH, 2, 600, Vec::new()), Rule::ObserversMissing);
-    for step in [pay(&book, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
-        book.put(step).unwrap();
+    let mut ledger = with_observers(approved(&[1_000; 3]));
+    ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
+    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.execute(sign(BATCH, 2)).unwrap();
+    ledger.refused(cancelled(BATCH, 2, 600, Vec::new()), Rule::ObserversMissing);
+    for step in [pay(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
+        ledger.execute(step).unwrap();
     }
-    book.refused(settle(BATCH), Rule::ObserversMissing);
-    assert_eq!(missing_observers(&book.state, ChainFact::Paid(transfer(1))), 0);
+    ledger.refused(settle(BATCH), Rule::ObserversMissing);
+    assert_eq!(missing_observers(&ledger.state, ChainFact::Paid(transfer(1))), 0);
 }
 
 #[test]
 fn members_get_no_copies_of_the_transaction() {
-    let mut book = signing();
-    let events = book.put(sign(BATCH, 1)).unwrap();
+    let mut ledger = signing();
+    let events = ledger.execute(sign(BATCH, 1)).unwrap();
     let has_bytes =
         |event: &&Event| !event.encode().unwrap().windows(8).any(|part| part == br#""raw":"""#);
     assert_eq!((events.len(), events.iter().filter(has_bytes).count()), (4, 1));

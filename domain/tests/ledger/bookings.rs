@@ -2,12 +2,12 @@
 //! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by programs in `programs.rs`.
 
 use crate::{
-    book::*,
     commands::seen,
     forgetting::{forget, pay},
     golden::same_text,
     governance::{self, proposal_id},
     institution::{OLA, charter_with_officers},
+    ledger::*,
     names::*,
     orders, policy, rules, tokens,
 };
@@ -35,18 +35,20 @@ const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
 const MONEY: u128 = 1_800_000;
 
 /// Opens the buyer's accounts, and lets two of the group approve bookings.
-pub(crate) fn allow(book: &mut Book, group: &str) {
+pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
-        book.put(Command::OpenAccount { account, client: BUYER, asset, person: MAKER }).unwrap();
+        ledger
+            .execute(Command::OpenAccount { account, client: BUYER, asset, person: MAKER })
+            .unwrap();
     }
-    policy::enact(book, POLICY_PROPOSAL, |policy| policy.bookings = quorum(2, group));
+    policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.bookings = quorum(2, group));
 }
 
 /// An institution with an officer, in which two of the treasury approve bookings.
-fn exchange() -> Book {
-    let mut book = Book::with_officers();
-    allow(&mut book, "treasury");
-    book
+fn exchange() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    allow(&mut ledger, "treasury");
+    ledger
 }
 
 /// One side of a booking, in which each account has the same amount.
@@ -72,44 +74,44 @@ fn id_of(booking: &Booking) -> ProposalId {
     ProposalId::ordered(&booking.reference, booking.ordered)
 }
 
-fn propose(book: &Book, booking: &Booking) -> Command {
+fn propose(ledger: &TestLedger, booking: &Booking) -> Command {
     let subject = Subject::Book(booking.clone());
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::Propose { proposal: id_of(booking), subject, maker: MAKER, expires_at }
 }
 
-pub(crate) fn open(book: &mut Book, booking: &Booking) -> ProposalId {
-    book.put(propose(book, booking)).unwrap();
+pub(crate) fn open(ledger: &mut TestLedger, booking: &Booking) -> ProposalId {
+    ledger.execute(propose(ledger, booking)).unwrap();
     id_of(booking)
 }
 
-pub(crate) fn carry_out(book: &mut Book, booking: &Booking) {
-    let proposal = open(book, booking);
-    book.approve(proposal, &[ANN, BEN]);
-    assert_eq!(book.state.proposals[&proposal].name(), "fulfilled");
-    assert_eq!(book.debit_balance(LedgerAccount::Clearing), 0);
+pub(crate) fn carry_out(ledger: &mut TestLedger, booking: &Booking) {
+    let proposal = open(ledger, booking);
+    ledger.approve(proposal, &[ANN, BEN]);
+    assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
+    assert_eq!(ledger.debit_balance(LedgerAccount::Clearing), 0);
 }
 
-pub(crate) fn refused(book: &mut Book, booking: &Booking, rule: Rule) {
-    book.refused(propose(book, booking), rule);
+pub(crate) fn refused(ledger: &mut TestLedger, booking: &Booking, rule: Rule) {
+    ledger.refused(propose(ledger, booking), rule);
 }
 
-fn total(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
 /// Opens an account in the asset for each of so many clients.
-fn open_accounts(book: &mut Book, asset: Asset, clients: u128) -> Vec<AccountId> {
+fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<AccountId> {
     let mut accounts = Vec::new();
     for n in 0..clients {
         let client = ClientId(Uuid::from_u128(0x10_0000 + n));
-        let next = u128::try_from(book.state.accounts.len()).unwrap();
+        let next = u128::try_from(ledger.state.accounts.len()).unwrap();
         let account = if asset.is_native() {
             AccountId(Uuid::from_u128(0x20_0000 + next))
         } else {
             AccountId::of(client, asset)
         };
-        book.write(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+        ledger.write(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
         accounts.push(account);
     }
     accounts
@@ -122,24 +124,24 @@ fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u12
 }
 
 /// The buyer gets 5 000 in ether, and pays 3 000 of it for 1 000 in LTC.
-pub(crate) fn traded() -> Book {
-    let mut book = exchange();
-    limit(&mut book, LimitPer::Client, MONEY);
-    carry_out(&mut book, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
+pub(crate) fn traded() -> TestLedger {
+    let mut ledger = exchange();
+    limit(&mut ledger, LimitPer::Client, MONEY);
+    carry_out(&mut ledger, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
     let mut trade = sale("trades", 1_000);
     trade.from.extend(side(&[BUYER_ETH], 3_000));
     trade.to.extend(side(&[ETH_ACCOUNT], 3_000));
-    carry_out(&mut book, &trade);
-    book
+    carry_out(&mut ledger, &trade);
+    ledger
 }
 
 #[test]
 fn a_trade_changes_all_balances_in_one_entry() {
-    let book = traded();
-    let totals = [LTC_ACCOUNT, BUYER_LTC, ETH_ACCOUNT, BUYER_ETH].map(|id| total(&book, id));
+    let ledger = traded();
+    let totals = [LTC_ACCOUNT, BUYER_LTC, ETH_ACCOUNT, BUYER_ETH].map(|id| total(&ledger, id));
     assert_eq!(totals, [MONEY - 1_000, 1_000, MONEY - 2_000, 2_000]);
-    assert_eq!(book.state.wallets, exchange().state.wallets);
-    let events = &book.history.last().unwrap().events;
+    assert_eq!(ledger.state.wallets, exchange().state.wallets);
+    let events = &ledger.history.last().unwrap().events;
     let kinds: Vec<_> = events.iter().map(|(_, event)| event.kind()).collect();
     assert_eq!(kinds[..2], ["proposal.approved", "proposal.quorum-reached"]);
     assert_eq!(kinds[2..6], ["account.posted"; 4]);
@@ -149,10 +151,10 @@ fn a_trade_changes_all_balances_in_one_entry() {
 /// Golden files beside those of `golden.rs`, which have one event of each type.
 #[test]
 fn a_booking_is_written_as_in_its_golden_files() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let booking = sale("trades", 1_000);
-    carry_out(&mut book, &booking);
-    let (_, posted) = &book.history.last().unwrap().events[2];
+    carry_out(&mut ledger, &booking);
+    let (_, posted) = &ledger.history.last().unwrap().events[2];
     let fields = String::from_utf8(posted.encode().unwrap()).unwrap();
     same_text("account.posted-by-booking.v1.txt", &fields);
     let subject = serde_json::to_string(&Subject::Book(booking)).unwrap();
@@ -161,35 +163,36 @@ fn a_booking_is_written_as_in_its_golden_files() {
 
 #[test]
 fn nobody_can_book_unless_the_policy_says_who_approves() {
-    refused(&mut Book::funded(), &sale("trades", 1_000), Rule::BookingInvalid);
+    refused(&mut TestLedger::funded(), &sale("trades", 1_000), Rule::BookingInvalid);
 }
 
 #[test]
 fn a_policy_asks_a_real_quorum_about_bookings() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for (bookings, rule) in [
         (quorum(1, "treasury"), Rule::PolicyInvalid),
         ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), Rule::PolicyInvalid),
         (quorum(2, "nobody"), Rule::QuorumUnmeetable),
         (quorum(3, "treasury"), Rule::GovernanceTooWeak),
     ] {
-        let proposal = policy::propose(&book, POLICY_PROPOSAL, |policy| policy.bookings = bookings);
-        book.refused(proposal, rule);
+        let proposal =
+            policy::propose(&ledger, POLICY_PROPOSAL, |policy| policy.bookings = bookings);
+        ledger.refused(proposal, rule);
     }
 }
 
 #[test]
 fn only_an_initiator_proposes_a_booking() {
-    let mut book = exchange();
-    let mut command = propose(&book, &sale("trades", 1_000));
+    let mut ledger = exchange();
+    let mut command = propose(&ledger, &sale("trades", 1_000));
     let Command::Propose { maker, .. } = &mut command else { unreachable!() };
     *maker = OLA;
-    book.refused(command, Rule::RoleMissing);
+    ledger.refused(command, Rule::RoleMissing);
 }
 
 #[test]
 fn a_booking_neither_creates_nor_destroys_money() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let usual = || sale("trades", 1_000);
     for booking in [
         Booking { to: side(&[BUYER_LTC], 999), ..usual() },
@@ -200,13 +203,13 @@ fn a_booking_neither_creates_nor_destroys_money() {
         // The sum of these would wrap to zero.
         Booking { from: side(&[], 0), to: side(&[LTC_ACCOUNT, BUYER_LTC], 1 << 127), ..usual() },
     ] {
-        refused(&mut book, &booking, Rule::BookingInvalid);
+        refused(&mut ledger, &booking, Rule::BookingInvalid);
     }
 }
 
 #[test]
 fn a_booking_names_existing_accounts_once_with_an_amount() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let unknown = AccountId(Uuid::from_u128(0x2f));
     let empty = Booking { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
     for (booking, rule) in [
@@ -216,24 +219,24 @@ fn a_booking_names_existing_accounts_once_with_an_amount() {
         (empty, Rule::BookingInvalid),
         (sale("trades", 0), Rule::AmountInvalid),
     ] {
-        refused(&mut book, &booking, rule);
+        refused(&mut ledger, &booking, rule);
     }
 }
 
 #[test]
 fn a_booking_takes_nothing_that_is_held() {
-    let mut book = exchange();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    refused(&mut book, &sale("trades", MONEY - 1_999), Rule::AccountOverdraw);
-    carry_out(&mut book, &sale("trades", MONEY - 2_000));
+    let mut ledger = exchange();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    refused(&mut ledger, &sale("trades", MONEY - 1_999), Rule::AccountOverdraw);
+    carry_out(&mut ledger, &sale("trades", MONEY - 2_000));
 }
 
-fn frozen(scope: FreezeScope) -> Book {
-    let mut book = exchange();
+fn frozen(scope: FreezeScope) -> TestLedger {
+    let mut ledger = exchange();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let reason = "a report".to_owned();
-    book.put(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
-    book
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger
 }
 
 #[test]
@@ -247,55 +250,59 @@ fn a_frozen_client_can_get_money_but_gives_none() {
 
 #[test]
 fn a_last_approval_that_was_refused_can_be_given_again() {
-    let mut book = exchange();
-    let proposal = open(&mut book, &sale("trades", MONEY));
-    book.approve(proposal, &[ANN]);
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let last_approval = book.answer(proposal, BEN, Answer::Approve);
-    book.refused(last_approval.clone(), Rule::AccountOverdraw);
-    book.put(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER }).unwrap();
-    book.put(last_approval).unwrap();
-    assert_eq!(total(&book, BUYER_LTC), MONEY);
+    let mut ledger = exchange();
+    let proposal = open(&mut ledger, &sale("trades", MONEY));
+    ledger.approve(proposal, &[ANN]);
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
+    ledger.refused(last_approval.clone(), Rule::AccountOverdraw);
+    ledger
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .unwrap();
+    ledger.execute(last_approval).unwrap();
+    assert_eq!(total(&ledger, BUYER_LTC), MONEY);
 }
 
 #[test]
 fn what_a_client_gets_covers_their_shortfall_first() {
-    let mut book = exchange();
-    carry_out(&mut book, &sale("everything", MONEY));
+    let mut ledger = exchange();
+    carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    refused(&mut book, &sale("more", 1), Rule::AccountShortfall);
-    carry_out(&mut book, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
-    assert_eq!(total(&book, LTC_ACCOUNT), 100_000);
-    assert!(book.state.owing.is_empty());
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    refused(&mut ledger, &sale("more", 1), Rule::AccountShortfall);
+    carry_out(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
+    assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);
+    assert!(ledger.state.owing.is_empty());
 }
 
 /// Opens a booking that two must approve. After the first approval, an officer demands these approvals.
-fn tightened_to(bookings: Vec<Requirement>) -> Book {
+fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.policy = quorum(3, "treasury");
     charter.policy.bookings = quorum(2, "treasury");
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    let mut book = book.create_wallets().fund();
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
-    book.put(Command::OpenAccount { account, client: BUYER, asset: LTC, person: MAKER }).unwrap();
-    let proposal = open(&mut book, &sale("trades", 1_000));
-    book.approve(proposal, &[ANN]);
-    let mut policy = standing_policy(&book);
+    ledger
+        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, person: MAKER })
+        .unwrap();
+    let proposal = open(&mut ledger, &sale("trades", 1_000));
+    ledger.approve(proposal, &[ANN]);
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     policy.bookings = bookings;
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    book
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger
 }
 
 #[test]
 fn a_stricter_policy_counts_for_open_bookings() {
     let proposal = id_of(&sale("trades", 1_000));
-    let mut book = tightened_to(quorum(3, "treasury"));
+    let mut ledger = tightened_to(quorum(3, "treasury"));
     for (person, booked) in [(BEN, 0), (CAT, 1_000)] {
-        book.approve(proposal, &[person]);
-        assert_eq!(total(&book, BUYER_LTC), booked);
+        ledger.approve(proposal, &[person]);
+        assert_eq!(total(&ledger, BUYER_LTC), booked);
     }
     let mut ended = tightened_to(Vec::new());
     ended.refused(ended.answer(proposal, BEN, Answer::Approve), Rule::BookingInvalid);
@@ -303,38 +310,38 @@ fn a_stricter_policy_counts_for_open_bookings() {
 
 #[test]
 fn the_reference_of_a_booking_is_used_once() {
-    let mut book = exchange();
-    carry_out(&mut book, &sale("trades", 1_000));
-    refused(&mut book, &sale("trades", 2_000), Rule::IdTaken);
+    let mut ledger = exchange();
+    carry_out(&mut ledger, &sale("trades", 1_000));
+    refused(&mut ledger, &sale("trades", 2_000), Rule::IdTaken);
     let next_day = Booking { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
-    carry_out(&mut book, &next_day);
-    forget(&mut book);
-    refused(&mut book, &sale("trades", 1_000), Rule::IdDate);
+    carry_out(&mut ledger, &next_day);
+    forget(&mut ledger);
+    refused(&mut ledger, &sale("trades", 1_000), Rule::IdDate);
 }
 
 #[test]
 fn a_booking_has_the_id_that_follows_from_its_reference() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let booking = sale("trades", 1_000);
     let proposal = id_of(&booking);
-    book.refused(governance::propose(&book, 1, Subject::Book(booking)), Rule::Reference);
-    let expires_at = book.in_an_hour();
+    ledger.refused(governance::propose(&ledger, 1, Subject::Book(booking)), Rule::Reference);
+    let expires_at = ledger.in_an_hour();
     for subject in [Subject::Book(sale("fees", 1_000)), ProveReserves {}.into()] {
         let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
-        book.refused(command, Rule::Reference);
+        ledger.refused(command, Rule::Reference);
     }
 }
 
 /// Each event repeats the reference, so the test takes the longest one.
 #[test]
 fn a_booking_of_1_000_accounts_fits_into_an_entry() {
-    let mut book = exchange();
-    let accounts = open_accounts(&mut book, LTC, 1_000);
+    let mut ledger = exchange();
+    let accounts = open_accounts(&mut ledger, LTC, 1_000);
     let reference = "\u{1f4b6}".repeat(200);
     let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
-    refused(&mut book, &too_many, Rule::BookingInvalid);
-    carry_out(&mut book, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
-    let Recorded { command, events, .. } = book.history.last().unwrap();
+    refused(&mut ledger, &too_many, Rule::BookingInvalid);
+    carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
+    let Recorded { command, events, .. } = ledger.history.last().unwrap();
     let bytes = Recorded::payload(command, events).unwrap().len();
     // A shortfall, the name of an item and the longest amounts add less than 400 bytes to an event.
     assert!(bytes + 400 * Booking::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
@@ -343,29 +350,29 @@ fn a_booking_of_1_000_accounts_fits_into_an_entry() {
 /// `forgery.rs` also changes each value of a booking's entries.
 #[test]
 fn readers_accept_postings_only_with_the_last_approval() {
-    let mut book = exchange();
-    let proposal = open(&mut book, &sale("trades", 1_000));
-    let first_approval = book.answer(proposal, ANN, Answer::Approve);
-    let before = book.clone();
-    book.put(first_approval.clone()).unwrap();
-    let last_approval = book.answer(proposal, BEN, Answer::Approve);
-    let honest = decide(&book.state, last_approval.clone(), book.now).unwrap();
-    assert_eq!(book.forge(&last_approval, &honest), Ok(()));
+    let mut ledger = exchange();
+    let proposal = open(&mut ledger, &sale("trades", 1_000));
+    let first_approval = ledger.answer(proposal, ANN, Answer::Approve);
+    let before = ledger.clone();
+    ledger.execute(first_approval.clone()).unwrap();
+    let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
+    let honest = decide(&ledger.state, last_approval.clone(), ledger.now).unwrap();
+    assert_eq!(ledger.forge(&last_approval, &honest), Ok(()));
 
     let mut unpaid = honest.clone();
     unpaid.retain(|(stream, _)| *stream != Stream::Account(LTC_ACCOUNT));
-    assert!(book.forge(&last_approval, &unpaid).is_err());
+    assert!(ledger.forge(&last_approval, &unpaid).is_err());
 
-    let mut early = book.history.last().unwrap().events.clone();
+    let mut early = ledger.history.last().unwrap().events.clone();
     early.extend(honest.into_iter().filter(|(_, event)| matches!(event, Event::Account(_))));
     assert!(before.forge(&first_approval, &early).is_err());
 }
 
 #[test]
 fn approvers_read_each_account_of_a_booking() {
-    let mut book = exchange();
-    let proposal = open(&mut book, &sale("trades", 1_000));
-    let text = book.statement(proposal, ANN, Answer::Approve);
+    let mut ledger = exchange();
+    let proposal = open(&mut ledger, &sale("trades", 1_000));
+    let text = ledger.statement(proposal, ANN, Answer::Approve);
     let question = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
 Reference:    "trades"
@@ -385,93 +392,93 @@ Asked by:"#;
 /// Above ten accounts, approvers once signed without seeing any.
 #[test]
 fn approvers_read_each_account_of_a_large_booking() {
-    let mut book = exchange();
-    let accounts = open_accounts(&mut book, LTC, 50);
-    let large = open(&mut book, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
-    let text = book.statement(large, ANN, Answer::Approve);
+    let mut ledger = exchange();
+    let accounts = open_accounts(&mut ledger, LTC, 50);
+    let large = open(&mut ledger, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
+    let text = ledger.statement(large, ANN, Answer::Approve);
     for account in accounts.iter().chain([&LTC_ACCOUNT]) {
         assert!(text.contains(&format!("\n  Account:    {account}\n")), "{text}");
     }
 }
 
 /// A security officer adds a daily limit on book transfers.
-fn limit_by(book: &mut Book, per: LimitPer, max: VelocityLimit, scope: Scope) {
+fn limit_by(ledger: &mut TestLedger, per: LimitPer, max: VelocityLimit, scope: Scope) {
     let limit = rule("books-a-day", BookVelocity(Velocity { window_s: 86_400, per, max }));
     let limit = PolicyRule { scope, ..limit };
-    book.put(rules::tightened(book, |policy| policy.rules.push(limit))).unwrap();
+    ledger.execute(rules::tightened(ledger, |policy| policy.rules.push(limit))).unwrap();
 }
 
-pub(crate) fn limit(book: &mut Book, per: LimitPer, units: u128) {
+pub(crate) fn limit(ledger: &mut TestLedger, per: LimitPer, units: u128) {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
-    limit_by(book, per, max, Scope::default());
+    limit_by(ledger, per, max, Scope::default());
 }
 
 #[test]
 fn a_velocity_limit_covers_book_transfers_within_its_window() {
-    let mut book = exchange();
-    limit(&mut book, LimitPer::Client, 1_000);
-    carry_out(&mut book, &sale("a", 600));
-    let refusal = book.put(propose(&book, &sale("b", 401))).unwrap_err();
+    let mut ledger = exchange();
+    limit(&mut ledger, LimitPer::Client, 1_000);
+    carry_out(&mut ledger, &sale("a", 600));
+    let refusal = ledger.execute(propose(&ledger, &sale("b", 401))).unwrap_err();
     assert_eq!(refusal.rule, Rule::Policy);
     assert!(refusal.reason.contains("0.00001001 LTC"), "{refusal}");
-    carry_out(&mut book, &sale("b", 400));
+    carry_out(&mut ledger, &sale("b", 400));
     // Other clients, other assets and withdrawals have limits of their own.
-    carry_out(&mut book, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
-    carry_out(&mut book, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
-    book.approve_transfer(1, LTC_WALLET, 5_000);
-    book.wait(86_400);
-    refused(&mut book, &sale("e", 1), Rule::Policy);
-    book.wait(3_600);
-    carry_out(&mut book, &sale("e", 1_000));
+    carry_out(&mut ledger, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
+    carry_out(&mut ledger, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
+    ledger.approve_transfer(1, LTC_WALLET, 5_000);
+    ledger.wait(86_400);
+    refused(&mut ledger, &sale("e", 1), Rule::Policy);
+    ledger.wait(3_600);
+    carry_out(&mut ledger, &sale("e", 1_000));
 }
 
 #[test]
 fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
     for per in [LimitPer::Client, LimitPer::Initiator, LimitPer::All] {
-        let mut book = exchange();
-        limit(&mut book, per, 1_000);
-        let [first, second] = ["a", "b"].map(|reference| open(&mut book, &sale(reference, 600)));
-        book.approve(first, &[ANN, BEN]);
-        book.approve(second, &[ANN]);
-        book.refused(book.answer(second, BEN, Answer::Approve), Rule::Policy);
+        let mut ledger = exchange();
+        limit(&mut ledger, per, 1_000);
+        let [first, second] = ["a", "b"].map(|reference| open(&mut ledger, &sale(reference, 600)));
+        ledger.approve(first, &[ANN, BEN]);
+        ledger.approve(second, &[ANN]);
+        ledger.refused(ledger.answer(second, BEN, Answer::Approve), Rule::Policy);
     }
 }
 
 #[test]
 fn a_book_transfer_limit_applies_to_the_clients_in_its_scope() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(10) };
     limit_by(
-        &mut book,
+        &mut ledger,
         LimitPer::Client,
         max,
         Scope { clients: [BUYER].into(), ..Scope::default() },
     );
-    carry_out(&mut book, &sale("a", 1_000));
-    refused(&mut book, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), Rule::Policy);
+    carry_out(&mut ledger, &sale("a", 1_000));
+    refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), Rule::Policy);
 }
 
 #[test]
 fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let max = VelocityLimit::Value { minor_units: Amount::new(1_000) };
-    limit_by(&mut book, LimitPer::All, max, Scope::default());
-    refused(&mut book, &sale("a", 1), Rule::Policy);
+    limit_by(&mut ledger, LimitPer::All, max, Scope::default());
+    refused(&mut ledger, &sale("a", 1), Rule::Policy);
     // A base unit is worth a cent.
-    book.put(rules::quote(&book, 100_000_000)).unwrap();
-    carry_out(&mut book, &sale("a", 999));
-    refused(&mut book, &sale("b", 2), Rule::Policy);
+    ledger.execute(rules::quote(&ledger, 100_000_000)).unwrap();
+    carry_out(&mut ledger, &sale("a", 999));
+    refused(&mut ledger, &sale("b", 2), Rule::Policy);
 }
 
 #[test]
 fn a_proof_of_reserves_has_the_bookings_before_its_opening() {
-    let mut book = traded();
-    book.put(governance::propose(&book, 1, ProveReserves {}.into())).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    carry_out(&mut book, &sale("later", 7_000));
-    let facts = book.state.reserves.facts(100, Digest::ZERO, book.now).unwrap();
+    let mut ledger = traded();
+    ledger.execute(governance::propose(&ledger, 1, ProveReserves {}.into())).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    carry_out(&mut ledger, &sale("later", 7_000));
+    let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut owed_to_buyer = BTreeMap::new();
-    let built = Claims::of(&book.state).build(&facts, &[7; 32], |asset, tree| {
+    let built = Claims::of(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
         assert_eq!(tree.root().owed, MONEY);
         let (_, claim) = tree.proofs().find(|(client, _)| *client == BUYER.0).unwrap();
         owed_to_buyer.insert(asset, claim.amount);
@@ -501,11 +508,11 @@ fn stored_bytes(entries: &[Recorded]) -> usize {
 /// To see the numbers, run `cargo test -p strongroom-domain --test ledger log_bytes -- --nocapture`.
 #[test]
 fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
-    let mut book = exchange();
-    tokens::admit(&mut book, "treasury");
-    book.deposit(LTC_WALLET, 4, 10_u128.pow(12));
-    book.deposit(ETH_WALLET, 4, 10_u128.pow(22));
-    tokens::receive(&mut book, 9, 10_u128.pow(14));
+    let mut ledger = exchange();
+    tokens::admit(&mut ledger, "treasury");
+    ledger.deposit(LTC_WALLET, 4, 10_u128.pow(12));
+    ledger.deposit(ETH_WALLET, 4, 10_u128.pow(22));
+    tokens::receive(&mut ledger, 9, 10_u128.pow(14));
     let usdc = tokens::usdc();
     let mut bookings = Vec::new();
     // In each asset, half of the clients have sold a usual amount to the other half.
@@ -514,17 +521,17 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
         (ETH, ETH_ACCOUNT, 123_456_789_000_000_000),
         (usdc, AccountId::of(CLIENT, usdc), 1_234_567_890),
     ] {
-        let accounts = open_accounts(&mut book, asset, 1_000);
+        let accounts = open_accounts(&mut ledger, asset, 1_000);
         let (sellers, buyers) = accounts.split_at(500);
-        carry_out(&mut book, &to_each(&format!("funds-{asset}"), payer, sellers, units));
+        carry_out(&mut ledger, &to_each(&format!("funds-{asset}"), payer, sellers, units));
         let usual = sale(&format!("trades-{}", bookings.len()), 0);
         bookings.push(Booking { from: side(sellers, units), to: side(buyers, units), ..usual });
     }
-    let start = book.history.len();
+    let start = ledger.history.len();
     for booking in &bookings {
-        carry_out(&mut book, booking);
+        carry_out(&mut ledger, booking);
     }
-    let day = &book.history[start..];
+    let day = &ledger.history[start..];
     let bytes = stored_bytes(day);
     println!("a day of 1,000 clients with three assets: {bytes} bytes in {} entries", day.len());
     assert!(bytes < 3_000 * 500, "{bytes} bytes for 3,000 changed balances");
@@ -533,11 +540,11 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
 /// Its transaction has only 8 bytes, and its policy asks neither compliance nor observers.
 #[test]
 fn log_bytes_of_a_payout_to_a_new_address() {
-    let mut book = orders::paying_anybody();
-    let start = book.history.len();
-    let payout = orders::to_new_address(&book, 4_711);
-    pay(&mut book, payout);
-    let entries = &book.history[start..];
+    let mut ledger = orders::paying_anybody();
+    let start = ledger.history.len();
+    let payout = orders::to_new_address(&ledger, 4_711);
+    pay(&mut ledger, payout);
+    let entries = &ledger.history[start..];
     let bytes = stored_bytes(entries);
     println!("a payout to a new address: {bytes} bytes in {} entries", entries.len());
     assert!(bytes < 20_000, "{bytes} bytes");

@@ -1,10 +1,10 @@
 //! Calls of contracts: which functions a policy can admit, who may call them with which values, and their allowances.
 
 use crate::{
-    book::*,
     commands::*,
     forgetting::forget,
     institution::OLA,
+    ledger::*,
     names::*,
     policy::{enact, propose},
     rules::{refused_by, tightened},
@@ -38,11 +38,11 @@ fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
 }
 
 /// The client has 1 000 tokens, of which it may pay 600 a day, and pays for upkeep.
-fn admitting() -> Book {
-    let mut book = Book::with_officers();
-    tokens::admit(&mut book, "treasury");
-    tokens::receive(&mut book, 9, 1_000);
-    enact(&mut book, ProposalId(Uuid::from_u128(0xc2)), |policy| {
+fn admitting() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    tokens::admit(&mut ledger, "treasury");
+    tokens::receive(&mut ledger, 9, 1_000);
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xc2)), |policy| {
         policy.destinations.push(contract("token", tokens::CONTRACT, &[BURN, BLOCK]));
         policy.destinations.push(contract("router", ROUTER, &[SWAP, "claim()"]));
         let max = VelocityLimit::Amount { asset: usdc(), units: Amount::new(600) };
@@ -51,8 +51,8 @@ fn admitting() -> Book {
         upkeep.account = ETH_ACCOUNT;
         upkeep.per_day = Amount::new(10_000);
     });
-    book.wait(3_600);
-    book
+    ledger.wait(3_600);
+    ledger
 }
 
 /// Returns a call that takes nothing.
@@ -71,73 +71,73 @@ fn swap(n: u8, amount: u128) -> Intent {
     paying(amount, call(n, ROUTER, SWAP, &[("least", "80")]))
 }
 
-fn request(book: &Book, n: u8, intent: Intent) -> Command {
-    let expires_at = book.in_an_hour();
+fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
 }
 
-fn approve(book: &mut Book, n: u8, intent: Intent) {
-    book.put(request(book, n, intent)).unwrap();
-    book.approve(transfer_proposal(n), &[ANN, BEN]);
+fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
+    ledger.execute(request(ledger, n, intent)).unwrap();
+    ledger.approve(transfer_proposal(n), &[ANN, BEN]);
 }
 
-fn next_move(book: &Book, call: u8, n: u8) -> Result<MoveRequested, Rule> {
-    allowance_move(&book.state, transfer(call), transfer(n), book.now)
+fn next_move(ledger: &TestLedger, call: u8, n: u8) -> Result<MoveRequested, Rule> {
+    allowance_move(&ledger.state, transfer(call), transfer(n), ledger.now)
         .map_err(|refusal| refusal.rule)
 }
 
 /// Requests the next move of the swap's allowance, and returns what it calls.
-fn request_move(book: &mut Book, n: u8) -> String {
-    let requested = next_move(book, CALL, n).unwrap();
-    book.put(Command::RequestMove(requested.clone())).unwrap();
+fn request_move(ledger: &mut TestLedger, n: u8) -> String {
+    let requested = next_move(ledger, CALL, n).unwrap();
+    ledger.execute(Command::RequestMove(requested.clone())).unwrap();
     requested.intent.call.unwrap().function.to_string()
 }
 
-fn sign_attempt(book: &mut Book, n: u8) {
-    book.put(book.attempt(n, 1)).unwrap();
-    book.authorised(n, 1).unwrap();
-    book.put(signed(n, 1)).unwrap();
+fn sign_attempt(ledger: &mut TestLedger, n: u8) {
+    ledger.execute(ledger.attempt(n, 1)).unwrap();
+    ledger.authorised(n, 1).unwrap();
+    ledger.execute(signed(n, 1)).unwrap();
 }
 
-fn approved_swap() -> Book {
-    let mut book = admitting();
-    approve(&mut book, CALL, swap(CALL, 400));
-    book
+fn approved_swap() -> TestLedger {
+    let mut ledger = admitting();
+    approve(&mut ledger, CALL, swap(CALL, 400));
+    ledger
 }
 
-fn granted() -> Book {
-    let mut book = approved_swap();
-    assert_eq!(request_move(&mut book, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
-    sign_attempt(&mut book, GRANT);
-    book.put(confirm(GRANT, 1, 0, None)).unwrap();
-    book
+fn granted() -> TestLedger {
+    let mut ledger = approved_swap();
+    assert_eq!(request_move(&mut ledger, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
+    sign_attempt(&mut ledger, GRANT);
+    ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
+    ledger
 }
 
 /// A log with a whole swap, a call that takes nothing, and both refusals of the allowlist.
-pub(crate) fn called() -> Book {
-    let mut book = granted();
-    sign_attempt(&mut book, CALL);
+pub(crate) fn called() -> TestLedger {
+    let mut ledger = granted();
+    sign_attempt(&mut ledger, CALL);
     assert_eq!(
-        request_move(&mut book, REVOCATION),
+        request_move(&mut ledger, REVOCATION),
         format!("approve(address {ROUTER}, uint256 0)")
     );
-    sign_attempt(&mut book, REVOCATION);
-    book.put(confirm(CALL, 1, 400, None)).unwrap();
-    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
+    sign_attempt(&mut ledger, REVOCATION);
+    ledger.execute(confirm(CALL, 1, 400, None)).unwrap();
+    ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
     approve(
-        &mut book,
+        &mut ledger,
         4,
         call(4, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]),
     );
-    sign_attempt(&mut book, 4);
-    book.put(confirm(4, 1, 0, None)).unwrap();
+    sign_attempt(&mut ledger, 4);
+    ledger.execute(confirm(4, 1, 0, None)).unwrap();
     for (n, intent) in
         [(5, Intent { call: None, ..swap(5, 1) }), (6, call(6, ROUTER, "upgrade()", &[]))]
     {
-        let events = book.put(request(&book, n, intent)).unwrap();
+        let events = ledger.execute(request(&ledger, n, intent)).unwrap();
         refused_by(&events, Rule::DestinationAllowlist, "allowlist");
     }
-    book
+    ledger
 }
 
 fn cancel_call() -> Command {
@@ -152,12 +152,12 @@ fn freeze_contract(at: &str) -> Command {
 
 #[test]
 fn calls_are_booked_like_payments() {
-    let book = called();
-    let funds = &book.state.wallets[&ETH_WALLET].holding().unwrap().funds;
+    let ledger = called();
+    let funds = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds;
     assert_eq!(funds.total(usdc()).units(), 600);
     assert_eq!(funds.total(ETH).units(), 1_800_000 - 4 * 400);
     assert_eq!(
-        book.state.accounts[&AccountId::of(CLIENT, usdc())].claim().unwrap().total.units(),
+        ledger.state.accounts[&AccountId::of(CLIENT, usdc())].claim().unwrap().total.units(),
         600
     );
 }
@@ -195,7 +195,7 @@ fn a_wrong_function_is_explained() {
 
 #[test]
 fn a_policy_admits_nothing_that_evades_its_limits() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let functions = [
         "transfer(address {to}, uint256 {sum})",
         "transferFrom(address {wallet}, address {to}, uint256 {sum})",
@@ -217,8 +217,8 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
     for destination in
         functions.map(|text| contract("new", "0xNew", &[text])).into_iter().chain(others)
     {
-        let proposal = propose(&book, POLICY, |policy| policy.destinations.push(destination));
-        let refusal = book.put(proposal).unwrap_err();
+        let proposal = propose(&ledger, POLICY, |policy| policy.destinations.push(destination));
+        let refusal = ledger.execute(proposal).unwrap_err();
         assert!(
             refusal.rule == Rule::PolicyInvalid && refusal.reason.starts_with("new"),
             "{refusal}"
@@ -228,22 +228,22 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
 
 #[test]
 fn an_entry_with_other_functions_is_new() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let add = |policy: &mut Policy| {
         policy.destinations.last_mut().unwrap().calls.push("exit()".parse().unwrap());
     };
-    book.refused(tightened(&book, add), Rule::PolicyTightens);
-    enact(&mut book, POLICY, add);
-    let events = book.put(request(&book, 1, call(1, ROUTER, "exit()", &[]))).unwrap();
+    ledger.refused(tightened(&ledger, add), Rule::PolicyTightens);
+    enact(&mut ledger, POLICY, add);
+    let events = ledger.execute(request(&ledger, 1, call(1, ROUTER, "exit()", &[]))).unwrap();
     refused_by(&events, Rule::DestinationAllowlist, "known");
-    approve(&mut book, 2, paying(5, call(2, tokens::CONTRACT, BURN, &[])));
-    book.wait(3_600);
-    approve(&mut book, 3, call(3, ROUTER, "exit()", &[]));
+    approve(&mut ledger, 2, paying(5, call(2, tokens::CONTRACT, BURN, &[])));
+    ledger.wait(3_600);
+    approve(&mut ledger, 3, call(3, ROUTER, "exit()", &[]));
 }
 
 #[test]
 fn a_request_must_fit_its_function() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let with_values = |values| paying(1, call(1, ROUTER, SWAP, values));
     let block = call(1, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]);
     for (intent, advice) in [
@@ -261,17 +261,17 @@ fn a_request_must_fit_its_function() {
         ),
         (Intent { amount: Amount::new(5), ..block }, "must be 0"),
     ] {
-        let refusal = book.put(request(&book, 1, intent)).unwrap_err();
+        let refusal = ledger.execute(request(&ledger, 1, intent)).unwrap_err();
         assert!(refusal.rule == Rule::CallInvalid && refusal.reason.contains(advice), "{refusal}");
     }
 }
 
 #[test]
 fn a_client_cannot_claim_anothers_reward() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let intent =
         Intent { account: tokens::GAS, fees_from: tokens::GAS, ..call(1, ROUTER, "claim()", &[]) };
-    book.refused(request(&book, 1, intent), Rule::CallInvalid);
+    ledger.refused(request(&ledger, 1, intent), Rule::CallInvalid);
 }
 
 #[test]
@@ -285,20 +285,20 @@ fn approvers_read_the_function_and_each_value() {
 
 #[test]
 fn only_an_approved_call_gets_an_allowance() {
-    let mut book = admitting();
-    assert_eq!(next_move(&book, CALL, GRANT), Err(Rule::TransferState));
-    book.put(request(&book, CALL, swap(CALL, 400))).unwrap();
-    assert_eq!(next_move(&book, CALL, GRANT), Err(Rule::SignerQuorum));
-    approve(&mut book, 4, paying(5, call(4, tokens::CONTRACT, BURN, &[])));
-    assert_eq!(next_move(&book, 4, GRANT), Err(Rule::InternalMove));
-    approve(&mut book, 5, paying(5, intent(5, ETH_WALLET, 0)));
-    assert_eq!(next_move(&book, 5, GRANT), Err(Rule::InternalMove));
+    let mut ledger = admitting();
+    assert_eq!(next_move(&ledger, CALL, GRANT), Err(Rule::TransferState));
+    ledger.execute(request(&ledger, CALL, swap(CALL, 400))).unwrap();
+    assert_eq!(next_move(&ledger, CALL, GRANT), Err(Rule::SignerQuorum));
+    approve(&mut ledger, 4, paying(5, call(4, tokens::CONTRACT, BURN, &[])));
+    assert_eq!(next_move(&ledger, 4, GRANT), Err(Rule::InternalMove));
+    approve(&mut ledger, 5, paying(5, intent(5, ETH_WALLET, 0)));
+    assert_eq!(next_move(&ledger, 5, GRANT), Err(Rule::InternalMove));
 }
 
 #[test]
 fn the_server_cannot_change_a_grant() {
-    let mut book = approved_swap();
-    let honest = next_move(&book, CALL, GRANT).unwrap();
+    let mut ledger = approved_swap();
+    let honest = next_move(&ledger, CALL, GRANT).unwrap();
     let allowing = |spender: &str, amount: u32| {
         let text = format!("approve(address {spender}, uint256 {amount})");
         Intent { call: call(GRANT, ROUTER, &text, &[]).call, ..honest.intent.clone() }
@@ -309,159 +309,160 @@ fn the_server_cannot_change_a_grant() {
         Intent { destination: address(ROUTER), ..honest.intent.clone() },
         Intent { amount: Amount::new(1), ..honest.intent.clone() },
     ] {
-        book.refused(
+        ledger.refused(
             Command::RequestMove(MoveRequested { intent, ..honest.clone() }),
             Rule::InternalMove,
         );
     }
     let mut plain_move = honest.clone();
     plain_move.internal.allows = None;
-    let refusal = book.put(Command::RequestMove(plain_move)).unwrap_err();
+    let refusal = ledger.execute(Command::RequestMove(plain_move)).unwrap_err();
     assert_eq!(refusal.reason, "only the moves of an allowance call a contract");
 }
 
 #[test]
 fn a_grant_is_signed_only_while_its_call_stands() {
-    let mut book = approved_swap();
-    request_move(&mut book, GRANT);
-    book.put(book.attempt(GRANT, 1)).unwrap();
+    let mut ledger = approved_swap();
+    request_move(&mut ledger, GRANT);
+    ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
     let time_lock =
-        tightened(&book, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
-    let removal = tightened(&book, |policy| drop(policy.destinations.pop()));
+        tightened(&ledger, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
+    let removal = tightened(&ledger, |policy| drop(policy.destinations.pop()));
     for (command, rule) in [
         (freeze_contract(ROUTER), Rule::Frozen),
         (cancel_call(), Rule::SignerQuorum),
         (time_lock, Rule::TimeLock),
         (removal, Rule::SignerPolicy),
     ] {
-        let mut changed = book.clone();
-        changed.put(command).unwrap();
+        let mut changed = ledger.clone();
+        changed.execute(command).unwrap();
         assert_eq!(changed.authorised(GRANT, 1).unwrap_err().rule, rule);
     }
-    book.wait(3_600);
-    assert_eq!(book.authorised(GRANT, 1).unwrap_err().rule, Rule::SignerExpired);
+    ledger.wait(3_600);
+    assert_eq!(ledger.authorised(GRANT, 1).unwrap_err().rule, Rule::SignerExpired);
 }
 
 #[test]
 fn the_grant_comes_before_the_call_and_the_revocation() {
-    let mut book = approved_swap();
-    book.refused(book.attempt(CALL, 1), Rule::TransferState);
-    request_move(&mut book, GRANT);
-    book.put(book.attempt(GRANT, 1)).unwrap();
-    book.refused(book.attempt(CALL, 1), Rule::TransferState);
-    assert_eq!(next_move(&book, CALL, REVOCATION), Err(Rule::TransferState));
+    let mut ledger = approved_swap();
+    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
+    request_move(&mut ledger, GRANT);
+    ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
+    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
+    assert_eq!(next_move(&ledger, CALL, REVOCATION), Err(Rule::TransferState));
 }
 
 #[test]
 fn a_revoked_allowance_is_not_granted_again() {
-    let mut book = granted();
-    request_move(&mut book, REVOCATION);
-    assert_eq!(next_move(&book, CALL, 4), Err(Rule::TransferState));
-    sign_attempt(&mut book, REVOCATION);
-    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
-    assert_eq!(next_move(&book, CALL, 4), Err(Rule::TransferState));
-    book.refused(book.attempt(CALL, 1), Rule::TransferState);
+    let mut ledger = granted();
+    request_move(&mut ledger, REVOCATION);
+    assert_eq!(next_move(&ledger, CALL, 4), Err(Rule::TransferState));
+    sign_attempt(&mut ledger, REVOCATION);
+    ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
+    assert_eq!(next_move(&ledger, CALL, 4), Err(Rule::TransferState));
+    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
 }
 
 #[test]
 fn no_frozen_contract_stops_a_revocation() {
     for at in [ROUTER, tokens::CONTRACT] {
-        let mut book = granted();
-        book.put(freeze_contract(at)).unwrap();
-        request_move(&mut book, REVOCATION);
-        sign_attempt(&mut book, REVOCATION);
+        let mut ledger = granted();
+        ledger.execute(freeze_contract(at)).unwrap();
+        request_move(&mut ledger, REVOCATION);
+        sign_attempt(&mut ledger, REVOCATION);
     }
 }
 
 #[test]
 fn the_next_grant_waits_for_a_confirmed_revocation() {
-    let mut book = granted();
-    book.put(cancel_call()).unwrap();
-    approve(&mut book, 5, swap(5, 100));
-    request_move(&mut book, REVOCATION);
-    book.put(fail(REVOCATION)).unwrap();
-    request_move(&mut book, 4);
-    sign_attempt(&mut book, 4);
-    assert_eq!(next_move(&book, 5, 6), Err(Rule::InternalMove));
-    book.put(confirm(4, 1, 0, None)).unwrap();
-    assert!(next_move(&book, 5, 6).is_ok());
-    book.put(Command::ReorganiseTransfer { transfer: transfer(4) }).unwrap();
-    assert_eq!(next_move(&book, 5, 6), Err(Rule::InternalMove));
+    let mut ledger = granted();
+    ledger.execute(cancel_call()).unwrap();
+    approve(&mut ledger, 5, swap(5, 100));
+    request_move(&mut ledger, REVOCATION);
+    ledger.execute(fail(REVOCATION)).unwrap();
+    request_move(&mut ledger, 4);
+    sign_attempt(&mut ledger, 4);
+    assert_eq!(next_move(&ledger, 5, 6), Err(Rule::InternalMove));
+    ledger.execute(confirm(4, 1, 0, None)).unwrap();
+    assert!(next_move(&ledger, 5, 6).is_ok());
+    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(4) }).unwrap();
+    assert_eq!(next_move(&ledger, 5, 6), Err(Rule::InternalMove));
 }
 
 #[test]
 fn a_call_that_had_an_allowance_stays_in_the_limits() {
-    for (mut book, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")] {
-        book.put(cancel_call()).unwrap();
-        book.put(request(&book, 4, swap(4, 400))).unwrap();
-        assert_eq!(book.state.transfers[&transfer(4)].name(), next_state);
+    for (mut ledger, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")]
+    {
+        ledger.execute(cancel_call()).unwrap();
+        ledger.execute(request(&ledger, 4, swap(4, 400))).unwrap();
+        assert_eq!(ledger.state.transfers[&transfer(4)].name(), next_state);
     }
 }
 
 #[test]
 fn an_allowance_is_remembered_until_it_is_revoked() {
-    let mut book = granted();
-    book.put(cancel_call()).unwrap();
-    forget(&mut book);
-    assert!(!book.state.transfers.contains_key(&transfer(CALL)));
-    request_move(&mut book, REVOCATION);
-    sign_attempt(&mut book, REVOCATION);
-    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
-    book.put(Command::SettleTransfer { transfer: transfer(REVOCATION) }).unwrap();
-    assert!(book.state.allowances.is_empty());
+    let mut ledger = granted();
+    ledger.execute(cancel_call()).unwrap();
+    forget(&mut ledger);
+    assert!(!ledger.state.transfers.contains_key(&transfer(CALL)));
+    request_move(&mut ledger, REVOCATION);
+    sign_attempt(&mut ledger, REVOCATION);
+    ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
+    ledger.execute(Command::SettleTransfer { transfer: transfer(REVOCATION) }).unwrap();
+    assert!(ledger.state.allowances.is_empty());
 }
 
 #[test]
 fn a_revoked_allowance_is_forgotten_with_its_call() {
-    let mut book = called();
+    let mut ledger = called();
     for n in [CALL, GRANT, REVOCATION] {
-        book.put(Command::SettleTransfer { transfer: transfer(n) }).unwrap();
+        ledger.execute(Command::SettleTransfer { transfer: transfer(n) }).unwrap();
     }
-    forget(&mut book);
-    assert!(book.state.allowances.is_empty());
+    forget(&mut ledger);
+    assert!(ledger.state.allowances.is_empty());
 }
 
 #[test]
 fn a_revocation_cannot_overtake_its_grant() {
-    let mut book = approved_swap();
-    book.start_signing(4, ETH_WALLET, 1_000);
-    request_move(&mut book, GRANT);
-    sign_attempt(&mut book, GRANT);
+    let mut ledger = approved_swap();
+    ledger.start_signing(4, ETH_WALLET, 1_000);
+    request_move(&mut ledger, GRANT);
+    sign_attempt(&mut ledger, GRANT);
     // The confirmation is false, and lets the payment free the nonce before the grant's.
-    book.put(confirm(GRANT, 1, 0, None)).unwrap();
-    book.put(book.fail(4)).unwrap();
-    book.refused(book.attempt(CALL, 1), Rule::WalletReserved);
-    request_move(&mut book, REVOCATION);
-    book.refused(book.attempt(REVOCATION, 1), Rule::WalletReserved);
+    ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
+    ledger.execute(ledger.fail(4)).unwrap();
+    ledger.refused(ledger.attempt(CALL, 1), Rule::WalletReserved);
+    request_move(&mut ledger, REVOCATION);
+    ledger.refused(ledger.attempt(REVOCATION, 1), Rule::WalletReserved);
 }
 
 #[test]
 fn a_call_of_a_frozen_contract_can_be_cancelled() {
-    let mut book = granted();
-    book.put(book.attempt(CALL, 1)).unwrap();
-    book.put(freeze_contract(ROUTER)).unwrap();
-    assert_eq!(book.authorised(CALL, 1).unwrap_err().rule, Rule::Frozen);
+    let mut ledger = granted();
+    ledger.execute(ledger.attempt(CALL, 1)).unwrap();
+    ledger.execute(freeze_contract(ROUTER)).unwrap();
+    assert_eq!(ledger.authorised(CALL, 1).unwrap_err().rule, Rule::Frozen);
     let returned = ReturnAuthorised {
         returns: ReturnPurpose::Cancellation,
         attempt: attempt_of(ETH_WALLET, 2),
     };
-    book.put(Command::AuthoriseReturn { transfer: transfer(CALL), returned }).unwrap();
-    book.authorised(CALL, 2).unwrap();
+    ledger.execute(Command::AuthoriseReturn { transfer: transfer(CALL), returned }).unwrap();
+    ledger.authorised(CALL, 2).unwrap();
 }
 
 #[test]
 fn people_can_revoke_an_allowance_themselves() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let admit = |policy: &mut Policy, text: &str| {
         let token =
             policy.destinations.iter_mut().find(|destination| destination.label == label("token"));
         token.unwrap().calls.push(text.parse().unwrap());
     };
     let granting =
-        propose(&book, POLICY, |policy| admit(policy, "approve(address {spender}, uint256 10)"));
-    book.refused(granting, Rule::PolicyInvalid);
+        propose(&ledger, POLICY, |policy| admit(policy, "approve(address {spender}, uint256 10)"));
+    ledger.refused(granting, Rule::PolicyInvalid);
     let revoke = "approve(address {spender}, uint256 0)";
-    enact(&mut book, POLICY, |policy| admit(policy, revoke));
-    book.wait(3_600);
-    approve(&mut book, 1, call(1, tokens::CONTRACT, revoke, &[("spender", ROUTER)]));
+    enact(&mut ledger, POLICY, |policy| admit(policy, revoke));
+    ledger.wait(3_600);
+    approve(&mut ledger, 1, call(1, tokens::CONTRACT, revoke, &[("spender", ROUTER)]));
 }

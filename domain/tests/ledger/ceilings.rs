@@ -5,8 +5,8 @@
 //! approve. `WALLET` is the colder wallet.
 
 use crate::{
-    book::*,
     commands::*,
+    ledger::*,
     names::*,
     observers::with_observers_in,
     policy::enact,
@@ -31,8 +31,8 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
 /// A hot wallet with three UTXOs of 600 000, and a cold one with one of 2 000 000. The hot one has this
 /// ceiling.
-fn book_with_ceiling([max, keep, low]: [u128; 3]) -> Book {
-    let book = institution(&[], |charter| {
+fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
+    let ledger = institution(&[], |charter| {
         let first_signer = charter.signers[0].clone();
         let offline = |n| Enrolment {
             id: signer(n),
@@ -42,18 +42,18 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> Book {
         };
         charter.signers.extend([5, 6].map(offline));
     });
-    let mut book = book.create_wallets().fund();
-    wallet(&mut book, &[1, 5, 6], Tier::Cold).unwrap();
+    let mut ledger = ledger.create_wallets().fund();
+    wallet(&mut ledger, &[1, 5, 6], Tier::Cold).unwrap();
     let direct = (address("rltc1qdirect"), Branch::Deposit, Some(LTC_ACCOUNT));
     for (address, branch, account) in [direct, (address("rltc1qcold"), Branch::Change, None)] {
         let derived = AddressDerived { address, path: AddressPath { branch, index: 0 }, account };
-        book.put(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
+        ledger.execute(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
     }
     let (deposit, seen) = seen(LTC_WALLET, 9, 2_000_000);
     let seen = DepositSeen { wallet: WALLET, address: address("rltc1qdirect"), ..seen };
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WALLET };
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
@@ -72,22 +72,22 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> Book {
             .upkeep
             .insert(LTC.network(), Upkeep { account: LTC_ACCOUNT, cap, per_day, node: None });
     });
-    book
+    ledger
 }
 
-fn free(book: &Book, wallet: strongroom_domain::WalletId) -> u128 {
-    book.state.wallets[&wallet].holding().unwrap().funds.free(LTC).units()
+fn free(ledger: &TestLedger, wallet: strongroom_domain::WalletId) -> u128 {
+    ledger.state.wallets[&wallet].holding().unwrap().funds.free(LTC).units()
 }
 
-fn total(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
 /// The move of this amount to the cold wallet, out of so many UTXOs.
-fn excess(book: &Book, n: u8, amount: u128, coins: usize) -> MoveRequested {
+fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
-    let holding = book.state.wallets[&LTC_WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
     let internal =
         Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
@@ -96,23 +96,23 @@ fn excess(book: &Book, n: u8, amount: u128, coins: usize) -> MoveRequested {
 
 #[test]
 fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
-    let mut book = book_with_ceiling([1_000_000, 600_000, 0]);
-    let right = excess(&book, 1, 1_000_000, 2);
+    let mut ledger = book_with_ceiling([1_000_000, 600_000, 0]);
+    let right = excess(&ledger, 1, 1_000_000, 2);
     let elsewhere = Intent { destination: address("rltc1qexchange"), ..right.intent.clone() };
     for wrong in [
-        excess(&book, 1, 1_200_001, 3),
-        excess(&book, 1, 1_000_000, 1),
+        excess(&ledger, 1, 1_200_001, 3),
+        excess(&ledger, 1, 1_000_000, 1),
         MoveRequested { intent: elsewhere, ..right.clone() },
     ] {
-        book.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
     }
     let spends = Spends::Utxos(right.internal.utxos.clone());
-    book.put(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestMove(right)).unwrap();
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book.authorised(1, 1).unwrap();
-    book.put(signed(1, 1)).unwrap();
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.authorised(1, 1).unwrap();
+    ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { confirmed, mut change, .. } =
         confirm(1, 1, 999_500, Some(200_000))
     else {
@@ -123,139 +123,143 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     let confirmed = Confirmed { fee: Amount::new(500), vout: 1, ..confirmed };
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
     for step in [confirm.clone(), Command::ReorganiseTransfer { transfer }, confirm] {
-        book.put(step).unwrap();
+        ledger.execute(step).unwrap();
     }
-    assert_eq!((free(&book, LTC_WALLET), free(&book, WALLET)), (800_000, 2_999_500));
-    let holding = book.state.wallets[&WALLET].holding().unwrap();
+    assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));
+    let holding = ledger.state.wallets[&WALLET].holding().unwrap();
     let arrived = |coin: &&Coin| coin.path.branch == Branch::Change;
     let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A stolen server that goes on can't empty the wallet.
-    book.refused(Command::RequestMove(excess(&book, 2, 100_000, 1)), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), Rule::InternalMove);
 }
 
 /// A false cancellation would leave a surplus in the cold wallet.
 #[test]
 fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
-    let mut book = with_observers_in(book_with_ceiling([1_000_000, 600_000, 0]), cold_only);
-    let excess = excess(&book, 1, 1_000_000, 2);
+    let mut ledger = with_observers_in(book_with_ceiling([1_000_000, 600_000, 0]), cold_only);
+    let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
-    book.put(Command::RequestMove(excess)).unwrap();
+    ledger.execute(Command::RequestMove(excess)).unwrap();
     let attempt = attempt_of(LTC_WALLET, 1);
-    book.put(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
-    book.put(stuck::authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(stuck::sign(1, 2)).unwrap();
-    book.refused(stuck::cancelled(1, 2, 800, Vec::new()), Rule::ObserversMissing);
+    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
+    ledger
+        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .unwrap();
+    ledger.execute(stuck::sign(1, 2)).unwrap();
+    ledger.refused(stuck::cancelled(1, 2, 800, Vec::new()), Rule::ObserversMissing);
 }
 
 /// Each of the two moves alone would leave enough.
 #[test]
 fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
-    let mut book = book_with_ceiling([1_000_000, 600_000, 0]);
-    book.put(Command::RequestMove(excess(&book, 1, 1_000_000, 2))).unwrap();
-    let whole = excess(&book, 2, 500_000, 3);
+    let mut ledger = book_with_ceiling([1_000_000, 600_000, 0]);
+    ledger.execute(Command::RequestMove(excess(&ledger, 1, 1_000_000, 2))).unwrap();
+    let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
     let second =
         MoveRequested { internal: Move { utxos: last, ..whole.internal.clone() }, ..whole };
-    book.refused(Command::RequestMove(second), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(second), Rule::InternalMove);
 }
 
 /// Asks for 1 200 000 out of the cold wallet, or something else after `change`.
-fn refill(book: &Book, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
+fn refill(ledger: &TestLedger, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
     let usual = Intent { wallet: WALLET, ..intent(n, LTC_WALLET, 1_200_000) };
     let mut intent = Intent { destination: address("rltc1qchange"), ..usual };
     change(&mut intent);
     let to = LTC_WALLET;
     let proposal = transfer_proposal(n);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestRefill { intent, to, proposal, expires_at }
 }
 
 /// A log in which the server has asked for a refill.
-pub(crate) fn refilled() -> Book {
-    let mut book = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
-    book.put(refill(&book, 1, &|_| ())).unwrap();
-    book
+pub(crate) fn refilled() -> TestLedger {
+    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
+    ledger
 }
 
 /// Lets the quorum approve refill `n`, and builds its transaction.
-fn approve(book: &mut Book, n: u8) {
-    book.approve(transfer_proposal(n), &[ANN, BEN]);
-    let holding = book.state.wallets[&WALLET].holding().unwrap();
+fn approve(ledger: &mut TestLedger, n: u8) {
+    ledger.approve(transfer_proposal(n), &[ANN, BEN]);
+    let holding = ledger.state.wallets[&WALLET].holding().unwrap();
     let spends = Spends::Utxos(holding.funds.coins().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
     let attempt = AttemptAuthorised { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
-    book.put(Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }).unwrap();
+    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }).unwrap();
 }
 
 /// A thief may have got the hot wallet's key while custodians were on their way.
 #[test]
 fn a_wallet_whose_key_is_quarantined_gets_nothing() {
-    let mut book = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
-    let mut before = book.clone();
-    book.put(refill(&book, 1, &|_| ())).unwrap();
-    approve(&mut book, 1);
-    book.authorised(1, 1).unwrap();
-    for book in [&mut book, &mut before] {
+    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    let mut before = ledger.clone();
+    ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
+    approve(&mut ledger, 1);
+    ledger.authorised(1, 1).unwrap();
+    for ledger in [&mut ledger, &mut before] {
         let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
-        book.put(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
+        ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
     before.refused(refill(&before, 1, &|_| ()), Rule::InternalMove);
 }
 
 /// The cold wallet pays nobody else.
 #[test]
 fn a_quorum_refills_a_wallet_that_runs_low() {
-    let mut book = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
     let intent = Intent { wallet: WALLET, ..intent(1, LTC_WALLET, 1_200_000) };
     let proposal = transfer_proposal(1);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     let maker = MAKER;
-    book.put(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
-    assert_eq!(book.state.transfers[&transfer(1)].name(), "refused");
+    ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     for wrong in [
-        refill(&book, 2, &|intent| intent.amount = Amount::new(1_200_001)),
-        refill(&book, 2, &|intent| intent.destination = address("rltc1qexchange")),
-        refill(&book, 2, &|intent| intent.destination = ltc_address()),
-        refill(&book, 2, &|intent| intent.wallet = LTC_WALLET),
-        refill(&book, 2, &|intent| intent.fee_cap = Amount::new(1_001)),
+        refill(&ledger, 2, &|intent| intent.amount = Amount::new(1_200_001)),
+        refill(&ledger, 2, &|intent| intent.destination = address("rltc1qexchange")),
+        refill(&ledger, 2, &|intent| intent.destination = ltc_address()),
+        refill(&ledger, 2, &|intent| intent.wallet = LTC_WALLET),
+        refill(&ledger, 2, &|intent| intent.fee_cap = Amount::new(1_001)),
     ] {
-        book.refused(wrong, Rule::InternalMove);
+        ledger.refused(wrong, Rule::InternalMove);
     }
-    book.put(refill(&book, 2, &|_| ())).unwrap();
-    book.refused(refill(&book, 3, &|_| ()), Rule::InternalMove);
-    approve(&mut book, 2);
-    book.authorised(2, 1).unwrap();
-    book.put(signed(2, 1)).unwrap();
-    let before = total(&book, LTC_ACCOUNT);
-    book.put(confirm(2, 1, 1_200_000, Some(799_600))).unwrap();
-    assert_eq!((free(&book, LTC_WALLET), free(&book, WALLET)), (3_000_000, 799_600));
-    assert_eq!(before - total(&book, LTC_ACCOUNT), 400, "only the fee is paid by an account");
-    book.refused(refill(&book, 4, &|_| ()), Rule::InternalMove);
+    ledger.execute(refill(&ledger, 2, &|_| ())).unwrap();
+    ledger.refused(refill(&ledger, 3, &|_| ()), Rule::InternalMove);
+    approve(&mut ledger, 2);
+    ledger.authorised(2, 1).unwrap();
+    ledger.execute(signed(2, 1)).unwrap();
+    let before = total(&ledger, LTC_ACCOUNT);
+    ledger.execute(confirm(2, 1, 1_200_000, Some(799_600))).unwrap();
+    assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (3_000_000, 799_600));
+    assert_eq!(before - total(&ledger, LTC_ACCOUNT), 400, "only the fee is paid by an account");
+    ledger.refused(refill(&ledger, 4, &|_| ()), Rule::InternalMove);
 }
 
 /// On networks with UTXOs it can't, because a token moves with the coins beside it.
 #[test]
 fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
-    let mut book = Book::founded();
-    book.make_key(token_plan(), 0x91);
+    let mut ledger = TestLedger::founded();
+    ledger.make_key(token_plan(), 0x91);
     let protocol = Protocol::Dkls23Secp256k1;
-    book.make_key(CeremonyPlan { key: COLD_KEY, protocol, ..frost_plan() }, 0x92);
+    ledger.make_key(CeremonyPlan { key: COLD_KEY, protocol, ..frost_plan() }, 0x92);
     for (wallet, key, tier) in [(ETH_WALLET, TOKEN_KEY, Tier::Hot), (WALLET, COLD_KEY, Tier::Warm)]
     {
         let network = ETH.network();
-        book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+        ledger
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .unwrap();
     }
-    admit(&mut book, "board");
+    admit(&mut ledger, "board");
     let [max, keep, low] = [1_000_000, 600_000, 0].map(Amount::new);
     let ceiling = WalletCeiling { asset: usdc(), max, keep, low, colder: WALLET };
-    enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let scope = Scope { wallets: [ETH_WALLET].into(), ..Scope::default() };
         let demand = Demand::WalletCeiling(ceiling);
         policy.rules.push(PolicyRule { id: label("ceiling-usdc"), scope, demand });
     });
-    assert_eq!(ceiling_of(&book.state, ETH_WALLET, usdc()), Ok(Some(ceiling)));
-    assert_eq!(ceiling_of(&book.state, ETH_WALLET, ETH), Ok(None));
+    assert_eq!(ceiling_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(ceiling)));
+    assert_eq!(ceiling_of(&ledger.state, ETH_WALLET, ETH), Ok(None));
 }

@@ -1,7 +1,7 @@
 //! The founding of a log, and charters that are refused. The first entry has the charter, signed by
 //! every approver in it. All later rights follow from it, so it must be consistent from the start.
 
-use crate::{book::Book, names::*};
+use crate::{ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, PersonId, Rule,
     approval_key::ApprovalKey,
@@ -12,7 +12,7 @@ use strongroom_domain::{
 const FOUNDERS: [PersonId; 4] = [ANN, BEN, CAT, DAN];
 
 fn refused(founded: Founded, rule: Rule) {
-    Book::empty().refused(Command::Found(founded), rule);
+    TestLedger::empty().refused(Command::Found(founded), rule);
 }
 
 /// A charter with one change, signed by everybody, so that only the change is wrong.
@@ -24,9 +24,9 @@ fn changed(change: impl FnOnce(&mut CharterText)) -> Founded {
 
 #[test]
 fn the_founding_enrols_every_signer() {
-    let book = Book::founded();
-    assert_eq!(book.history[0].events.len(), 5);
-    assert_eq!(book.state.signers.len(), 4);
+    let ledger = TestLedger::founded();
+    assert_eq!(ledger.history[0].events.len(), 5);
+    assert_eq!(ledger.state.signers.len(), 4);
 }
 
 #[test]
@@ -53,12 +53,12 @@ fn a_founding_signature_is_made_with_an_enrolled_key() {
 
 #[test]
 fn a_log_is_founded_once_and_first() {
-    let mut book = Book::founded();
-    book.refused(Command::Found(founded(charter(), &FOUNDERS)), Rule::CharterState);
+    let mut ledger = TestLedger::founded();
+    ledger.refused(Command::Found(founded(charter(), &FOUNDERS)), Rule::CharterState);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let open = Command::OpenAccount { account, client, asset: LTC, person: MAKER };
-    Book::empty().refused(open, Rule::CharterState);
+    TestLedger::empty().refused(open, Rule::CharterState);
 }
 
 #[test]
@@ -103,13 +103,13 @@ fn two_people_cannot_have_the_same_key() {
 
 #[test]
 fn people_need_a_role_for_everything_they_do() {
-    let mut book = Book::founded();
+    let mut ledger = TestLedger::founded();
     for person in [BEN, AUDITOR, PersonId(uuid::Uuid::from_u128(0x77))] {
         let open =
             Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, person };
-        book.refused(open, Rule::RoleMissing);
+        ledger.refused(open, Rule::RoleMissing);
     }
-    let charter = book.state.charter.in_force().unwrap();
+    let charter = ledger.state.charter.in_force().unwrap();
     assert!(charter.require_role(ANN, Role::Initiator).is_ok());
     assert_eq!(charter.people[&BEN].approval_keys.len(), 1);
     assert_eq!(charter.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
@@ -184,7 +184,7 @@ fn cosignatures_count_for_one_to_sixty_minutes() {
         refused(for_s(seconds), Rule::CharterInvalid);
     }
     for seconds in [60, 3_600] {
-        Book::empty().put(Command::Found(for_s(seconds))).unwrap();
+        TestLedger::empty().execute(Command::Found(for_s(seconds))).unwrap();
     }
 }
 

@@ -5,11 +5,11 @@
 //! recent answers, so hiding a refusal doesn't help for long.
 
 use crate::{
-    book::*,
     commands::{seen, txid},
     golden::same_text,
     governance::{change, proposal_id, propose},
     institution::*,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -32,42 +32,42 @@ const HOUR: u64 = 3_600;
 const FRESH_S: u64 = 600;
 
 /// An institution with a compliance server. Two people answer for it, and three lift freezes.
-pub(crate) fn book_with_compliance_server() -> Book {
+pub(crate) fn book_with_compliance_server() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.compliance = quorum(2, "treasury");
     charter.governance.release = quorum(3, "treasury");
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    let mut book = book.create_wallets().fund();
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut ledger = ledger.create_wallets().fund();
     let machine = Machine {
         id: SERVER,
         key: public(&key_of(SERVER.0)),
         roles: [Role::Compliance].into(),
         scopes: [].into(),
         networks: Vec::new(),
-        expires_at: book.now.plus_seconds(1_000_000),
+        expires_at: ledger.now.plus_seconds(1_000_000),
     };
-    change(&mut book, 0xc0, PeopleChange::EnrolMachine(machine));
-    book
+    change(&mut ledger, 0xc0, PeopleChange::EnrolMachine(machine));
+    ledger
 }
 
 /// An institution whose compliance server must clear everything.
-pub(crate) fn book_with_travel_rule() -> Book {
-    let mut book = book_with_compliance_server();
-    demand(&mut book, "travel-rule", Check::TravelRule);
-    book
+pub(crate) fn book_with_travel_rule() -> TestLedger {
+    let mut ledger = book_with_compliance_server();
+    demand(&mut ledger, "travel-rule", Check::TravelRule);
+    ledger
 }
 
-pub(crate) fn demand(book: &mut Book, id: &str, check: Check) {
-    let mut policy = standing_policy(book);
+pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: Check) {
+    let mut policy = standing_policy(ledger);
     policy.version += 1;
     policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
 }
 
 /// Signs an answer as the compliance server, which counts for a day.
 pub(crate) fn signed_by_server(
-    book: &Book,
+    ledger: &TestLedger,
     at: Timestamp,
     about: About,
     answer: Verdict,
@@ -75,12 +75,12 @@ pub(crate) fn signed_by_server(
     let signed = Signed { machine: SERVER, at, signature: no_signature() };
     let author = Author::Server { until: at.plus_seconds(86_400), signed };
     let check = Check::TravelRule;
-    sign_answer(book, Answered { about, check, answer, record: None, proof: None, author })
+    sign_answer(ledger, Answered { about, check, answer, record: None, proof: None, author })
 }
 
-pub(crate) fn sign_answer(book: &Book, answered: Answered) -> Answered {
+pub(crate) fn sign_answer(ledger: &TestLedger, answered: Answered) -> Answered {
     let Author::Server { until, signed } = &answered.author else { unreachable!() };
-    let signature = sign(&key_of(SERVER.0), &statement::clearance(&book.state, LOG, &answered));
+    let signature = sign(&key_of(SERVER.0), &statement::clearance(&ledger.state, LOG, &answered));
     let author = Author::Server { until: *until, signed: Signed { signature, ..signed.clone() } };
     Answered { author, ..answered }
 }
@@ -89,18 +89,20 @@ fn about(n: u8) -> About {
     About::Transfer(transfer(n))
 }
 
-fn answer(book: &mut Book, about: About, answer: Verdict) {
-    book.wait(1);
-    book.put(Command::AnswerCheck(signed_by_server(book, book.now, about, answer))).unwrap();
+fn answer(ledger: &mut TestLedger, about: About, answer: Verdict) {
+    ledger.wait(1);
+    ledger
+        .execute(Command::AnswerCheck(signed_by_server(ledger, ledger.now, about, answer)))
+        .unwrap();
 }
 
-fn is_checking(book: &Book, n: u8) -> bool {
-    matches!(book.state.transfers[&transfer(n)], Transfer::Checking(_))
+fn is_checking(ledger: &TestLedger, n: u8) -> bool {
+    matches!(ledger.state.transfers[&transfer(n)], Transfer::Checking(_))
 }
 
 /// The money that the client on Litecoin can't use at the moment.
-fn held(book: &Book) -> u128 {
-    book.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().units()
+fn held(ledger: &TestLedger) -> u128 {
+    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().units()
 }
 
 fn clear(n: u8) -> Command {
@@ -112,35 +114,36 @@ fn refuse(n: u8) -> Command {
 }
 
 /// Transfer `n`, cleared, approved and with a first attempt.
-fn signing(book: &mut Book, n: u8) {
-    book.put(book.request(n, LTC_WALLET, 1_000)).unwrap();
-    answer(book, about(n), Verdict::Clear);
-    book.put(clear(n)).unwrap();
-    book.approve(transfer_proposal(n), &[ANN, BEN]);
-    book.put(book.attempt(n, 1)).unwrap();
+fn signing(ledger: &mut TestLedger, n: u8) {
+    ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
+    answer(ledger, about(n), Verdict::Clear);
+    ledger.execute(clear(n)).unwrap();
+    ledger.approve(transfer_proposal(n), &[ANN, BEN]);
+    ledger.execute(ledger.attempt(n, 1)).unwrap();
 }
 
 /// A log with every event that compliance causes.
-pub(crate) fn everything() -> Book {
-    let mut book = book_with_travel_rule();
-    signing(&mut book, 1);
+pub(crate) fn everything() -> TestLedger {
+    let mut ledger = book_with_travel_rule();
+    signing(&mut ledger, 1);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    book
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger
 }
 
 #[test]
 fn people_are_asked_only_once_every_check_is_clear() {
-    let mut book = book_with_travel_rule();
-    demand(&mut book, "trm", "service:trm".parse().unwrap());
-    let events = book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = book_with_travel_rule();
+    demand(&mut ledger, "trm", "service:trm".parse().unwrap());
+    let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
-    assert!(is_checking(&book, 1) && held(&book) > 0);
-    book.refused(clear(1), Rule::ClearanceMissing);
-    answer(&mut book, about(1), Verdict::Clear);
-    book.refused(clear(1), Rule::ClearanceMissing);
-    let waiting = strongroom_domain::clearance_status(&book.state, &about(1), book.now).unwrap();
+    assert!(is_checking(&ledger, 1) && held(&ledger) > 0);
+    ledger.refused(clear(1), Rule::ClearanceMissing);
+    answer(&mut ledger, about(1), Verdict::Clear);
+    ledger.refused(clear(1), Rule::ClearanceMissing);
+    let waiting =
+        strongroom_domain::clearance_status(&ledger.state, &about(1), ledger.now).unwrap();
     let waiting = waiting.waiting().unwrap();
     assert!(waiting.contains("screening service (service:trm)"), "{waiting}");
     assert!(!waiting.contains("travel-rule"), "{waiting}");
@@ -148,92 +151,92 @@ fn people_are_asked_only_once_every_check_is_clear() {
 
 #[test]
 fn a_cleared_transfer_is_approved_and_signed_as_before() {
-    let mut book = book_with_travel_rule();
-    signing(&mut book, 1);
-    assert_eq!(book.authorised(1, 1), Ok(()));
+    let mut ledger = book_with_travel_rule();
+    signing(&mut ledger, 1);
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
 }
 
 /// The server could hide newer answers, or show old ones again.
 #[test]
 fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
-    let mut book = book_with_travel_rule();
-    signing(&mut book, 1);
-    let later = book.now.plus_seconds(FRESH_S + 1);
-    let old = book.audited.authorised(transfer(1), 1, later).unwrap_err();
+    let mut ledger = book_with_travel_rule();
+    signing(&mut ledger, 1);
+    let later = ledger.now.plus_seconds(FRESH_S + 1);
+    let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.rule, Rule::ClearanceMissing);
-    answer(&mut book, about(1), Verdict::Waiting(Party::People));
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
-    answer(&mut book, about(1), Verdict::Clear);
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    answer(&mut book, about(1), Verdict::Refuse);
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::ClearanceRefused);
+    answer(&mut ledger, about(1), Verdict::Waiting(Party::People));
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    answer(&mut ledger, about(1), Verdict::Clear);
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    answer(&mut ledger, about(1), Verdict::Refuse);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
 #[test]
 fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
-    let mut book = book_with_travel_rule();
+    let mut ledger = book_with_travel_rule();
     let mut shown = book_with_travel_rule();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    shown.put(shown.request(1, LTC_WALLET, 2_000)).unwrap();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
     let answer = signed_by_server(&shown, shown.now, about(1), Verdict::Clear);
-    book.refused(Command::AnswerCheck(answer.clone()), Rule::ClearanceInvalid);
-    shown.put(Command::AnswerCheck(answer)).unwrap();
+    ledger.refused(Command::AnswerCheck(answer.clone()), Rule::ClearanceInvalid);
+    shown.execute(Command::AnswerCheck(answer)).unwrap();
 }
 
 /// Once people know that it was compromised, they remove it.
 #[test]
 fn answers_of_a_former_compliance_server_do_not_count() {
-    let mut book = book_with_travel_rule();
-    signing(&mut book, 1);
-    change(&mut book, 0xc1, PeopleChange::RemoveMachine { machine: SERVER });
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    let mut ledger = book_with_travel_rule();
+    signing(&mut ledger, 1);
+    change(&mut ledger, 0xc1, PeopleChange::RemoveMachine { machine: SERVER });
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
 }
 
 #[test]
 fn signers_demand_a_check_that_was_added_after_the_approval() {
-    let mut book = book_with_travel_rule();
-    signing(&mut book, 1);
-    demand(&mut book, "own", Check::Ownership);
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    let mut ledger = book_with_travel_rule();
+    signing(&mut ledger, 1);
+    demand(&mut ledger, "own", Check::Ownership);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
 }
 
 #[test]
 fn a_refusal_of_compliance_frees_what_was_set_aside() {
     for approved in [false, true] {
-        let mut book = book_with_travel_rule();
-        book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-        book.refused(refuse(1), Rule::TransferState);
+        let mut ledger = book_with_travel_rule();
+        ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+        ledger.refused(refuse(1), Rule::TransferState);
         if approved {
-            answer(&mut book, about(1), Verdict::Clear);
-            book.put(clear(1)).unwrap();
-            book.approve(transfer_proposal(1), &[ANN, BEN]);
-            book.refused(refuse(1), Rule::TransferState);
+            answer(&mut ledger, about(1), Verdict::Clear);
+            ledger.execute(clear(1)).unwrap();
+            ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+            ledger.refused(refuse(1), Rule::TransferState);
         }
-        answer(&mut book, about(1), Verdict::Refuse);
-        book.put(refuse(1)).unwrap();
-        assert_eq!((book.state.transfers[&transfer(1)].name(), held(&book)), ("refused", 0));
+        answer(&mut ledger, about(1), Verdict::Refuse);
+        ledger.execute(refuse(1)).unwrap();
+        assert_eq!((ledger.state.transfers[&transfer(1)].name(), held(&ledger)), ("refused", 0));
     }
 }
 
 /// A log with every end of a transfer that waits for compliance.
-pub(crate) fn ended() -> Book {
-    let mut book = book_with_travel_rule();
-    book.put(book.request(3, LTC_WALLET, 1_000)).unwrap();
-    answer(&mut book, about(3), Verdict::Refuse);
-    book.put(refuse(3)).unwrap();
+pub(crate) fn ended() -> TestLedger {
+    let mut ledger = book_with_travel_rule();
+    ledger.execute(ledger.request(3, LTC_WALLET, 1_000)).unwrap();
+    answer(&mut ledger, about(3), Verdict::Refuse);
+    ledger.execute(refuse(3)).unwrap();
     for n in [1, 2] {
-        book.put(book.request(n, LTC_WALLET, 1_000)).unwrap();
+        ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
     }
     let transfer = transfer(1);
-    book.refused(Command::ExpireTransfer { transfer }, Rule::TransferState);
-    book.refused(Command::CancelTransfer { transfer, person: ANN }, Rule::NotTheMaker);
-    book.put(Command::CancelTransfer { transfer, person: MAKER }).unwrap();
-    book.wait(HOUR);
-    answer(&mut book, about(2), Verdict::Clear);
-    book.refused(clear(2), Rule::ProposalExpiry);
-    book.put(Command::ExpireTransfer { transfer: crate::names::transfer(2) }).unwrap();
-    book
+    ledger.refused(Command::ExpireTransfer { transfer }, Rule::TransferState);
+    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, Rule::NotTheMaker);
+    ledger.execute(Command::CancelTransfer { transfer, person: MAKER }).unwrap();
+    ledger.wait(HOUR);
+    answer(&mut ledger, about(2), Verdict::Clear);
+    ledger.refused(clear(2), Rule::ProposalExpiry);
+    ledger.execute(Command::ExpireTransfer { transfer: crate::names::transfer(2) }).unwrap();
+    ledger
 }
 
 #[test]
@@ -244,9 +247,9 @@ fn an_uncleared_transfer_ends_by_expiry_or_by_its_maker() {
 /// It can't answer about anything else.
 #[test]
 fn only_the_compliance_server_answers_open_checks() {
-    let mut book = book_with_travel_rule();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let right = signed_by_server(&book, book.now, about(1), Verdict::Clear);
+    let mut ledger = book_with_travel_rule();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let right = signed_by_server(&ledger, ledger.now, about(1), Verdict::Clear);
     let Author::Server { until, signed } = right.author.clone() else { unreachable!() };
     let signed_as =
         |until, signed| Answered { author: Author::Server { until, signed }, ..right.clone() };
@@ -254,11 +257,11 @@ fn only_the_compliance_server_answers_open_checks() {
         (Answered { check: Check::Ownership, ..right.clone() }, Rule::ClearanceInvalid),
         (Answered { about: about(2), ..right.clone() }, Rule::ClearanceInvalid),
         (Answered { record: Some(Digest([1; 32])), ..right.clone() }, Rule::ClearanceInvalid),
-        (signed_as(book.now.plus_seconds(999_999), signed.clone()), Rule::ClearanceInvalid),
+        (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), Rule::ClearanceInvalid),
         (signed_as(until, Signed { machine: COM, ..signed }), Rule::RoleMissing),
-        (signed_by_server(&book, book.now, about(2), Verdict::Clear), Rule::ClearanceInvalid),
+        (signed_by_server(&ledger, ledger.now, about(2), Verdict::Clear), Rule::ClearanceInvalid),
         (
-            signed_by_server(&book, book.now.plus_seconds(HOUR), about(1), Verdict::Clear),
+            signed_by_server(&ledger, ledger.now.plus_seconds(HOUR), about(1), Verdict::Clear),
             Rule::ClearanceInvalid,
         ),
         (
@@ -266,45 +269,45 @@ fn only_the_compliance_server_answers_open_checks() {
             Rule::ClearanceInvalid,
         ),
     ] {
-        book.refused(Command::AnswerCheck(wrong), rule);
+        ledger.refused(Command::AnswerCheck(wrong), rule);
     }
-    book.put(Command::AnswerCheck(right.clone())).unwrap();
-    answer(&mut book, about(1), Verdict::Refuse);
-    book.refused(Command::AnswerCheck(right), Rule::ClearanceInvalid);
+    ledger.execute(Command::AnswerCheck(right.clone())).unwrap();
+    answer(&mut ledger, about(1), Verdict::Refuse);
+    ledger.refused(Command::AnswerCheck(right), Rule::ClearanceInvalid);
 }
 
 #[test]
 fn the_compliance_server_and_its_officers_sign_whole_texts() {
-    let mut book = book_with_travel_rule();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = book_with_travel_rule();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let waiting =
-        signed_by_server(&book, book.now, about(1), Verdict::Waiting(Party::Counterparty));
+        signed_by_server(&ledger, ledger.now, about(1), Verdict::Waiting(Party::Counterparty));
     let record = Some(Digest([6; 32]));
-    let text = statement::clearance(&book.state, LOG, &Answered { record, ..waiting });
+    let text = statement::clearance(&ledger.state, LOG, &Answered { record, ..waiting });
     same_text("clearance.v1.txt", &text);
-    book.put(by_hand(&book, 1, about(1))).unwrap();
-    same_text("approve-clearance.v1.txt", &book.statement(proposal_id(1), BEN, Answer::Approve));
+    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    same_text("approve-clearance.v1.txt", &ledger.statement(proposal_id(1), BEN, Answer::Approve));
 }
 
 /// A log in which an officer agrees to clear a transfer.
-pub(crate) fn cleared_by_officers() -> Book {
-    let mut book = book_with_travel_rule();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.put(by_hand(&book, 1, about(1))).unwrap();
-    book.approve(proposal_id(1), &[BEN]);
-    book
+pub(crate) fn cleared_by_officers() -> TestLedger {
+    let mut ledger = book_with_travel_rule();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    ledger.approve(proposal_id(1), &[BEN]);
+    ledger
 }
 
-fn by_hand(book: &Book, n: u128, about: About) -> Command {
-    ask_officers(book, n, about, Check::TravelRule)
+fn by_hand(ledger: &TestLedger, n: u128, about: About) -> Command {
+    ask_officers(ledger, n, about, Check::TravelRule)
 }
 
-pub(crate) fn ask_officers(book: &Book, n: u128, about: About, check: Check) -> Command {
-    ask_by_compliance(book, n, ProposedClearance { about, check, record: Digest([6; 32]) }.into())
+pub(crate) fn ask_officers(ledger: &TestLedger, n: u128, about: About, check: Check) -> Command {
+    ask_by_compliance(ledger, n, ProposedClearance { about, check, record: Digest([6; 32]) }.into())
 }
 
-pub(crate) fn ask_by_compliance(book: &Book, n: u128, subject: Subject) -> Command {
-    let Command::Propose { proposal, subject, expires_at, .. } = propose(book, n, subject) else {
+pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
+    let Command::Propose { proposal, subject, expires_at, .. } = propose(ledger, n, subject) else {
         unreachable!()
     };
     Command::Propose { proposal, subject, maker: COM, expires_at }
@@ -312,8 +315,8 @@ pub(crate) fn ask_by_compliance(book: &Book, n: u128, subject: Subject) -> Comma
 
 #[test]
 fn the_compliance_server_proposes_only_passkeys_of_officers() {
-    let book = book_with_compliance_server();
-    let charter = book.state.charter.in_force().unwrap();
+    let ledger = book_with_compliance_server();
+    let charter = ledger.state.charter.in_force().unwrap();
     let key = public(&key_of(Uuid::from_u128(0xc1)));
     let passkey = ApprovalKey::WebAuthn {
         key: key.clone(),
@@ -332,90 +335,91 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
 
 #[test]
 fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
-    let mut book = book_with_travel_rule();
+    let mut ledger = book_with_travel_rule();
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
-        book.request(1, LTC_WALLET, 1_000)
+        ledger.request(1, LTC_WALLET, 1_000)
     else {
         unreachable!()
     };
-    book.put(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
-    let Command::Propose { proposal, subject, expires_at, .. } = by_hand(&book, 1, about(1)) else {
+    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    let Command::Propose { proposal, subject, expires_at, .. } = by_hand(&ledger, 1, about(1))
+    else {
         unreachable!()
     };
     let by_maker = Command::Propose { proposal, subject, maker: ANN, expires_at };
-    book.refused(by_maker, Rule::RoleMissing);
-    book.put(by_hand(&book, 1, about(1))).unwrap();
-    book.refused(book.answer(proposal_id(1), ANN, Answer::Approve), Rule::ApproverNotInGroup);
-    book.approve(proposal_id(1), &[BEN]);
-    book.refused(clear(1), Rule::ClearanceMissing);
-    book.approve(proposal_id(1), &[CAT]);
-    book.put(clear(1)).unwrap();
+    ledger.refused(by_maker, Rule::RoleMissing);
+    ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
+    ledger.refused(ledger.answer(proposal_id(1), ANN, Answer::Approve), Rule::ApproverNotInGroup);
+    ledger.approve(proposal_id(1), &[BEN]);
+    ledger.refused(clear(1), Rule::ClearanceMissing);
+    ledger.approve(proposal_id(1), &[CAT]);
+    ledger.execute(clear(1)).unwrap();
     // A service that works again can't take this back, but it can refuse.
-    book.wait(1);
-    let waiting = signed_by_server(&book, book.now, about(1), Verdict::Waiting(Party::Service));
-    book.refused(Command::AnswerCheck(waiting), Rule::ClearanceInvalid);
-    answer(&mut book, about(1), Verdict::Refuse);
+    ledger.wait(1);
+    let waiting = signed_by_server(&ledger, ledger.now, about(1), Verdict::Waiting(Party::Service));
+    ledger.refused(Command::AnswerCheck(waiting), Rule::ClearanceInvalid);
+    answer(&mut ledger, about(1), Verdict::Refuse);
 }
 
 #[test]
 fn without_a_compliance_quorum_nobody_clears_by_hand() {
-    let mut book = Book::with_officers();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.refused(by_hand(&book, 1, about(1)), Rule::PolicyInvalid);
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.refused(by_hand(&ledger, 1, about(1)), Rule::PolicyInvalid);
 }
 
 #[test]
 fn a_clear_address_counts_for_its_own_client_only() {
-    let mut book = book_with_travel_rule();
+    let mut ledger = book_with_travel_rule();
     let network = LTC.network();
     let address = address("rltc1qexchange");
     let about_address = |client| About::Address { network, address: address.clone(), client };
-    answer(&mut book, about_address(ClientId(Uuid::from_u128(0x51))), Verdict::Clear);
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.refused(clear(1), Rule::ClearanceMissing);
-    answer(&mut book, about_address(CLIENT), Verdict::Clear);
-    book.put(clear(1)).unwrap();
+    answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), Verdict::Clear);
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.refused(clear(1), Rule::ClearanceMissing);
+    answer(&mut ledger, about_address(CLIENT), Verdict::Clear);
+    ledger.execute(clear(1)).unwrap();
 }
 
-fn total(book: &Book) -> u128 {
-    book.state.accounts[&LTC_ACCOUNT].claim().unwrap().total.units()
+fn total(ledger: &TestLedger) -> u128 {
+    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().total.units()
 }
 
 #[test]
 fn a_deposit_is_credited_once_it_is_final_and_cleared() {
-    let mut book = book_with_travel_rule();
-    let before = total(&book);
+    let mut ledger = book_with_travel_rule();
+    let before = total(&ledger);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(credit.clone()).unwrap();
-    assert!(matches!(book.state.deposits[&deposit], Deposit::Checking { confirmations: 3, .. }));
-    assert_eq!(book.put(credit.clone()).unwrap(), []);
-    assert_eq!(book.state.checked_deposits, [deposit].into());
-    answer(&mut book, About::Deposit(deposit), Verdict::Clear);
-    assert_eq!(total(&book), before);
-    book.put(credit).unwrap();
-    assert_eq!(total(&book), before + 5_000);
-    assert!(book.state.checked_deposits.is_empty());
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(credit.clone()).unwrap();
+    assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { confirmations: 3, .. }));
+    assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
+    assert_eq!(ledger.state.checked_deposits, [deposit].into());
+    answer(&mut ledger, About::Deposit(deposit), Verdict::Clear);
+    assert_eq!(total(&ledger), before);
+    ledger.execute(credit).unwrap();
+    assert_eq!(total(&ledger), before + 5_000);
+    assert!(ledger.state.checked_deposits.is_empty());
 }
 
 /// Another transaction can pay the same address in the block that replaced the first.
 #[test]
 fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
-    let mut book = book_with_travel_rule();
+    let mut ledger = book_with_travel_rule();
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    book.put(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    answer(&mut book, About::Deposit(deposit), Verdict::Clear);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(credit).unwrap();
-    assert!(matches!(book.state.deposits[&deposit], Deposit::Checking { .. }));
+    ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
+    answer(&mut ledger, About::Deposit(deposit), Verdict::Clear);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(credit).unwrap();
+    assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));
     let other = DepositId::of(LTC.network(), &format!("{}:0", txid(10)));
-    book.refused(
+    ledger.refused(
         Command::AnswerCheck(signed_by_server(
-            &book,
-            book.now,
+            &ledger,
+            ledger.now,
             About::Deposit(other),
             Verdict::Clear,
         )),
@@ -426,11 +430,11 @@ fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
 /// A hostile server claims that a check is clear, or is over, although it isn't.
 #[test]
 fn forged_clearances_are_refused() {
-    let mut book = book_with_travel_rule();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = book_with_travel_rule();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let officers = Answered {
         author: Author::Officers { proposal: proposal_id(1) },
-        ..signed_by_server(&book, book.now, about(1), Verdict::Clear)
+        ..signed_by_server(&ledger, ledger.now, about(1), Verdict::Clear)
     };
     for command in [
         clear(1),
@@ -438,21 +442,21 @@ fn forged_clearances_are_refused() {
         Command::ExpireTransfer { transfer: transfer(1) },
         Command::AnswerCheck(officers),
     ] {
-        assert!(book.put(command.clone()).is_err(), "{command:?} was accepted");
+        assert!(ledger.execute(command.clone()).is_err(), "{command:?} was accepted");
     }
 }
 
 /// Rules with another scope ask for nothing.
 #[test]
 fn a_transfer_outside_the_scope_of_a_rule_needs_no_clearance() {
-    let mut book = Book::with_officers();
-    let mut policy = standing_policy(&book);
+    let mut ledger = TestLedger::with_officers();
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     let demand = Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s: FRESH_S });
     policy.rules.push(PolicyRule { scope, ..rule("travel-rule", demand) });
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.put(book.request(2, ETH_WALLET, 1_000)).unwrap();
-    assert!(!is_checking(&book, 1) && is_checking(&book, 2));
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.execute(ledger.request(2, ETH_WALLET, 1_000)).unwrap();
+    assert!(!is_checking(&ledger, 1) && is_checking(&ledger, 2));
 }

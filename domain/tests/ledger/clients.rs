@@ -3,12 +3,12 @@
 //! class, and it takes a quorum to raise it.
 
 use crate::{
-    book::*,
     clearances::{SERVER, ask_by_compliance, book_with_compliance_server},
     commands::seen,
     golden::same_text,
     governance::proposal_id,
     institution::*,
+    ledger::*,
     names::*,
     policy,
 };
@@ -31,9 +31,9 @@ use uuid::Uuid;
 const DAY_S: u64 = 86_400;
 
 /// An institution with two classes of clients, none of whom is active.
-fn book_with_client_classes() -> Book {
-    let mut book = book_with_compliance_server();
-    let mut policy = standing_policy(&book);
+fn book_with_client_classes() -> TestLedger {
+    let mut ledger = book_with_compliance_server();
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [].into(), max_age_s: DAY_S, names_at: 92 };
     let classes = vec![label("basic"), label("professional")];
@@ -46,8 +46,8 @@ fn book_with_client_classes() -> Book {
         travel_rule: None,
         sample: None,
     });
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    book
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger
 }
 
 fn active(class: &str, review_by: Timestamp) -> ClientStatus {
@@ -59,89 +59,89 @@ fn by_officer(status: ClientStatus) -> Command {
     Command::SetClientStatus(ClientStatusSet { client: CLIENT, status, record: None, author })
 }
 
-fn by_server(book: &Book, status: ClientStatus) -> Command {
-    let author = |signature| Author::Server(Signed { machine: SERVER, at: book.now, signature });
+fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
+    let author = |signature| Author::Server(Signed { machine: SERVER, at: ledger.now, signature });
     let set =
         ClientStatusSet { client: CLIENT, status, record: None, author: author(no_signature()) };
     let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
     Command::SetClientStatus(ClientStatusSet { author: author(signature), ..set })
 }
 
-fn ask(book: &mut Book, n: u128, status: ClientStatus) {
+fn ask(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
     let subject =
         SetClientStatus { clients: [CLIENT].into(), status, record: Digest([7; 32]) }.into();
-    book.put(ask_by_compliance(book, n, subject)).unwrap();
+    ledger.execute(ask_by_compliance(ledger, n, subject)).unwrap();
 }
 
 /// Two officers give the client this status.
-fn set(book: &mut Book, n: u128, status: ClientStatus) {
-    ask(book, n, status);
-    book.approve(proposal_id(n), &[ANN, BEN]);
+fn set(ledger: &mut TestLedger, n: u128, status: ClientStatus) {
+    ask(ledger, n, status);
+    ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
 /// A log in which two officers have admitted a client.
-pub(crate) fn admitted() -> Book {
-    let mut book = book_with_client_classes();
-    let review_by = book.now.plus_seconds(100 * DAY_S);
-    set(&mut book, 1, active("professional", review_by));
-    book
+pub(crate) fn admitted() -> TestLedger {
+    let mut ledger = book_with_client_classes();
+    let review_by = ledger.now.plus_seconds(100 * DAY_S);
+    set(&mut ledger, 1, active("professional", review_by));
+    ledger
 }
 
 /// A log in which one officer has lowered a client's class.
-pub(crate) fn lowered() -> Book {
-    let mut book = admitted();
-    let review_by = book.now.plus_seconds(DAY_S);
-    book.put(by_officer(active("basic", review_by))).unwrap();
-    book
+pub(crate) fn lowered() -> TestLedger {
+    let mut ledger = admitted();
+    let review_by = ledger.now.plus_seconds(DAY_S);
+    ledger.execute(by_officer(active("basic", review_by))).unwrap();
+    ledger
 }
 
 #[test]
 fn a_book_transfer_needs_active_clients_on_both_sides() {
     use crate::bookings::{self, BUYER, BUYER_LTC, between, sale};
-    let mut book = book_with_client_classes();
-    bookings::allow(&mut book, "treasury");
-    let set_buyer = |book: &mut Book, n, status| {
+    let mut ledger = book_with_client_classes();
+    bookings::allow(&mut ledger, "treasury");
+    let set_buyer = |ledger: &mut TestLedger, n, status| {
         let subject = SetClientStatus { clients: [BUYER].into(), status, record: Digest([7; 32]) };
-        book.put(ask_by_compliance(book, n, subject.into())).unwrap();
-        book.approve(proposal_id(n), &[ANN, BEN]);
+        ledger.execute(ask_by_compliance(ledger, n, subject.into())).unwrap();
+        ledger.approve(proposal_id(n), &[ANN, BEN]);
     };
-    let days = |book: &Book, days| active("basic", book.now.plus_seconds(days * DAY_S));
-    let (for_a_day, for_a_week) = (days(&book, 1), days(&book, 7));
-    set_buyer(&mut book, 1, for_a_week);
-    bookings::refused(&mut book, &sale("a", 1_000), Rule::ClientInactive);
-    set(&mut book, 2, for_a_day);
-    bookings::carry_out(&mut book, &sale("a", 1_000));
-    book.wait(DAY_S);
-    bookings::refused(&mut book, &sale("b", 1_000), Rule::ReviewOverdue);
-    let since = book.now;
-    set(&mut book, 3, ClientStatus::Closed { since });
-    bookings::refused(&mut book, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), Rule::ClientInactive);
+    let days = |ledger: &TestLedger, days| active("basic", ledger.now.plus_seconds(days * DAY_S));
+    let (for_a_day, for_a_week) = (days(&ledger, 1), days(&ledger, 7));
+    set_buyer(&mut ledger, 1, for_a_week);
+    bookings::refused(&mut ledger, &sale("a", 1_000), Rule::ClientInactive);
+    set(&mut ledger, 2, for_a_day);
+    bookings::carry_out(&mut ledger, &sale("a", 1_000));
+    ledger.wait(DAY_S);
+    bookings::refused(&mut ledger, &sale("b", 1_000), Rule::ReviewOverdue);
+    let since = ledger.now;
+    set(&mut ledger, 3, ClientStatus::Closed { since });
+    bookings::refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), Rule::ClientInactive);
 }
 
 #[test]
 fn a_client_is_paid_out_only_while_active() {
-    let mut book = book_with_client_classes();
-    book.refused(book.request(1, LTC_WALLET, 1_000), Rule::ClientInactive);
-    let review_by = book.now.plus_seconds(DAY_S);
-    set(&mut book, 1, active("basic", review_by));
-    book.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    let since = book.now;
-    set(&mut book, 2, ClientStatus::Closed { since });
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::ClientInactive);
-    book.refused(book.request(2, LTC_WALLET, 1_000), Rule::ClientInactive);
+    let mut ledger = book_with_client_classes();
+    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), Rule::ClientInactive);
+    let review_by = ledger.now.plus_seconds(DAY_S);
+    set(&mut ledger, 1, active("basic", review_by));
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    let since = ledger.now;
+    set(&mut ledger, 2, ClientStatus::Closed { since });
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClientInactive);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), Rule::ClientInactive);
 }
 
 #[test]
 fn after_the_review_date_no_transfer_can_be_requested() {
-    let mut book = book_with_client_classes();
-    let review_by = book.now.plus_seconds(60);
-    set(&mut book, 1, active("basic", review_by));
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.wait(60);
-    assert_eq!(book.state.clients.reviews_by(book.now), 1);
-    book.refused(book.request(2, LTC_WALLET, 1_000), Rule::ReviewOverdue);
-    assert_eq!(book.authorised(1, 1), Ok(()), "what was requested before goes on");
+    let mut ledger = book_with_client_classes();
+    let review_by = ledger.now.plus_seconds(60);
+    set(&mut ledger, 1, active("basic", review_by));
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.wait(60);
+    assert_eq!(ledger.state.clients.reviews_by(ledger.now), 1);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), Rule::ReviewOverdue);
+    assert_eq!(ledger.authorised(1, 1), Ok(()), "what was requested before goes on");
 }
 
 /// So the compliance server doesn't look at all of them at once for data that it must erase.
@@ -167,58 +167,58 @@ fn clients_who_left_are_read_one_after_the_other() {
 
 #[test]
 fn one_officer_can_only_make_a_status_stricter() {
-    let mut book = admitted();
-    let near = book.now.plus_seconds(DAY_S);
-    let far = book.now.plus_seconds(200 * DAY_S);
-    for wrong in [active("professional", far), ClientStatus::Closed { since: book.now }] {
-        book.refused(by_officer(wrong), Rule::ClientStatus);
+    let mut ledger = admitted();
+    let near = ledger.now.plus_seconds(DAY_S);
+    let far = ledger.now.plus_seconds(200 * DAY_S);
+    for wrong in [active("professional", far), ClientStatus::Closed { since: ledger.now }] {
+        ledger.refused(by_officer(wrong), Rule::ClientStatus);
     }
-    book.put(by_officer(active("basic", near))).unwrap();
-    book.refused(by_officer(active("professional", near)), Rule::ClientStatus);
-    book.refused(by_officer(active("unheard-of", near)), Rule::ClientStatus);
+    ledger.execute(by_officer(active("basic", near))).unwrap();
+    ledger.refused(by_officer(active("professional", near)), Rule::ClientStatus);
+    ledger.refused(by_officer(active("unheard-of", near)), Rule::ClientStatus);
 }
 
 #[test]
 fn compliance_only_gives_new_clients_the_lowest_class() {
-    let mut book = book_with_client_classes();
-    let review_by = book.now.plus_seconds(DAY_S);
+    let mut ledger = book_with_client_classes();
+    let review_by = ledger.now.plus_seconds(DAY_S);
     let too_late = review_by.plus_seconds(1);
     for wrong in [active("professional", review_by), active("basic", too_late)] {
-        book.refused(by_server(&book, wrong), Rule::ClientStatus);
+        ledger.refused(by_server(&ledger, wrong), Rule::ClientStatus);
     }
-    let admit = by_server(&book, active("basic", review_by));
-    let count = book.put(admit.clone()).unwrap().len();
-    assert_eq!((count, book.put(admit)), (1, Ok(Vec::new())), "it is repeated");
-    book.wait(60);
-    book.refused(by_server(&book, active("basic", too_late)), Rule::ClientStatus);
+    let admit = by_server(&ledger, active("basic", review_by));
+    let count = ledger.execute(admit.clone()).unwrap().len();
+    assert_eq!((count, ledger.execute(admit)), (1, Ok(Vec::new())), "it is repeated");
+    ledger.wait(60);
+    ledger.refused(by_server(&ledger, active("basic", too_late)), Rule::ClientStatus);
 }
 
 #[test]
 fn a_rule_can_apply_to_a_class_of_clients() {
-    let mut book = book_with_client_classes();
-    let mut policy = standing_policy(&book);
+    let mut ledger = book_with_client_classes();
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
     let demand = Demand::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id: label("basic-limit"), scope, demand });
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    let review_by = book.now.plus_seconds(DAY_S);
-    set(&mut book, 1, active("professional", review_by));
-    book.put(book.request(1, LTC_WALLET, 1_001)).unwrap();
-    let is_refused = |book: &Book, n: u8| {
-        matches!(book.state.transfers[&transfer(n)], Transfer::Closed(Closed::Refused))
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    let review_by = ledger.now.plus_seconds(DAY_S);
+    set(&mut ledger, 1, active("professional", review_by));
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_001)).unwrap();
+    let is_refused = |ledger: &TestLedger, n: u8| {
+        matches!(ledger.state.transfers[&transfer(n)], Transfer::Closed(Closed::Refused))
     };
-    assert!(!is_refused(&book, 1));
-    book.put(by_officer(active("basic", review_by))).unwrap();
-    book.put(book.request(2, LTC_WALLET, 1_001)).unwrap();
-    assert!(is_refused(&book, 2));
+    assert!(!is_refused(&ledger, 1));
+    ledger.execute(by_officer(active("basic", review_by))).unwrap();
+    ledger.execute(ledger.request(2, LTC_WALLET, 1_001)).unwrap();
+    assert!(is_refused(&ledger, 2));
 }
 
 /// One officer, or a stolen server, can lower a client's class.
 #[test]
 fn a_lower_class_of_clients_never_allows_more() {
-    let mut book = book_with_client_classes();
+    let mut ledger = book_with_client_classes();
     let of_class = |name: &str, demand| {
         let scope = Scope { classes: [label(name)].into(), ..Scope::default() };
         PolicyRule { id: label("of-a-class"), scope, demand }
@@ -235,11 +235,11 @@ fn a_lower_class_of_clients_never_allows_more() {
         (of_class("basic", Demand::Permit), false),
         (of_class("professional", Demand::Permit), true),
     ] {
-        let change = policy::propose(&book, proposal_id(9), |policy| policy.rules.push(rule));
+        let change = policy::propose(&ledger, proposal_id(9), |policy| policy.rules.push(rule));
         if is_valid {
-            book.clone().put(change).unwrap();
+            ledger.clone().execute(change).unwrap();
         } else {
-            book.refused(change, Rule::PolicyInvalid);
+            ledger.refused(change, Rule::PolicyInvalid);
         }
     }
 }
@@ -247,16 +247,16 @@ fn a_lower_class_of_clients_never_allows_more() {
 /// The compliance server admits clients, and people may ask for an address before.
 #[test]
 fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
-    let mut book = book_with_client_classes();
-    let mut policy = standing_policy(&book);
+    let mut ledger = book_with_client_classes();
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     let demand = Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s: DAY_S });
     policy.rules.push(PolicyRule { id: label("travel-rule"), scope, demand });
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    let checks = checks_of(&book.state, &About::Deposit(deposit)).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    let checks = checks_of(&ledger.state, &About::Deposit(deposit)).unwrap();
     assert!(checks.contains_key(&Check::TravelRule));
 }
 
@@ -280,16 +280,16 @@ fn people_review_an_answer_that_the_policy_does_not_name() {
 
 #[test]
 fn officers_sign_which_clients_get_which_status() {
-    let mut book = book_with_client_classes();
-    let review_by = book.now.plus_seconds(DAY_S);
-    ask(&mut book, 1, active("basic", review_by));
+    let mut ledger = book_with_client_classes();
+    let review_by = ledger.now.plus_seconds(DAY_S);
+    ask(&mut ledger, 1, active("basic", review_by));
     same_text(
         "approve-set-client-status.v1.txt",
-        &book.statement(proposal_id(1), BEN, Answer::Approve),
+        &ledger.statement(proposal_id(1), BEN, Answer::Approve),
     );
     let many = 0..=u128::try_from(MAX_CLIENTS).unwrap();
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();
     let status = active("basic", review_by);
     let subject = SetClientStatus { clients, status, record: Digest([7; 32]) }.into();
-    book.refused(ask_by_compliance(&book, 2, subject), Rule::ClientStatus);
+    ledger.refused(ask_by_compliance(&ledger, 2, subject), Rule::ClientStatus);
 }

@@ -6,7 +6,7 @@
 //! earlier attempt with their own software. So a node can have a transaction that the log doesn't
 //! call signed.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, KeyId, Network, ProposalId, Rule, SignerId, Spends,
     key::{CeremonyPlan, Confirmed, Cosigner, CosignerProven, Protocol, Proven},
@@ -31,10 +31,10 @@ pub(crate) fn multisig_plan(key: KeyId, signers: &[SignerId]) -> CeremonyPlan {
 }
 
 fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
-    Book::founded().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
+    TestLedger::founded().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
 }
 
-impl Book {
+impl TestLedger {
     pub(crate) fn ask_multisig(
         &self,
         plan: CeremonyPlan,
@@ -58,10 +58,10 @@ impl Book {
     ) {
         let key = plan.key;
         let signers = plan.participants.clone();
-        self.put(self.ask_multisig(plan, cosigners, proposal)).unwrap();
+        self.execute(self.ask_multisig(plan, cosigners, proposal)).unwrap();
         self.approve(proposal, &[ANN, BEN]);
         for signer in &signers {
-            self.put(round_one(key, *signer)).unwrap();
+            self.execute(round_one(key, *signer)).unwrap();
         }
         for signer in signers {
             let public_key = Bytes::default();
@@ -69,7 +69,7 @@ impl Book {
             let text = statement::confirmation(LOG, key, signer, &public_key, &public_package);
             let signature = sign(&key_of(signer.0), &text);
             let confirmed = Confirmed { signer, public_key, public_package, signature };
-            self.put(Command::ConfirmKey { key, confirmed }).unwrap();
+            self.execute(Command::ConfirmKey { key, confirmed }).unwrap();
         }
     }
 
@@ -79,42 +79,42 @@ impl Book {
         let cosigners = active.holders.len() + active.cosigners.len();
         for place in (1..).take(cosigners) {
             let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
-            self.put(Command::ProveCosigner { key, proven }).unwrap();
+            self.execute(Command::ProveCosigner { key, proven }).unwrap();
         }
         let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64]); cosigners] };
-        self.put(Command::ProveKey { key, proven }).unwrap();
+        self.execute(Command::ProveKey { key, proven }).unwrap();
     }
 }
 
 /// A key that needs 2 signatures, of these signers and of outside cosigners. It has proven nothing
 /// yet.
-fn made(signers: &[SignerId], cosigners: u8) -> Book {
-    let mut book = Book::founded();
-    book.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
-    book
+fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {
+    let mut ledger = TestLedger::founded();
+    ledger.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
+    ledger
 }
 
 /// The key's wallet, with money.
-fn wallet_of(signers: &[SignerId], cosigners: u8) -> Book {
-    let mut book = made(signers, cosigners);
-    book.prove_multisig(MULTISIG);
+fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
+    let mut ledger = made(signers, cosigners);
+    ledger.prove_multisig(MULTISIG);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let asset = LTC;
-    book.put(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     let wallet = LTC_WALLET;
     let key = MULTISIG;
-    book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
-    book.put(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
-    book.deposit(LTC_WALLET, 1, 600_000);
-    book.deposit(LTC_WALLET, 2, 600_000);
-    book
+    ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+    ledger.execute(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
+    ledger.deposit(LTC_WALLET, 1, 600_000);
+    ledger.deposit(LTC_WALLET, 2, 600_000);
+    ledger
 }
 
-fn attempt(book: &Book, attempt: u32, signers: &[SignerId]) -> Command {
-    let Command::AuthoriseAttempt { transfer, spends, .. } = book.attempt(1, attempt) else {
+fn attempt(ledger: &TestLedger, attempt: u32, signers: &[SignerId]) -> Command {
+    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(1, attempt) else {
         unreachable!()
     };
     let unsigned = Bytes(vec![1; 8]);
@@ -124,11 +124,11 @@ fn attempt(book: &Book, attempt: u32, signers: &[SignerId]) -> Command {
     Command::AuthoriseAttempt { transfer, attempt, spends }
 }
 
-fn signing(signers: &[SignerId], cosigners: u8) -> Book {
-    let mut book = wallet_of(signers, cosigners);
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.put(attempt(&book, 1, signers)).unwrap();
-    book
+fn signing(signers: &[SignerId], cosigners: u8) -> TestLedger {
+    let mut ledger = wallet_of(signers, cosigners);
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.execute(attempt(&ledger, 1, signers)).unwrap();
+    ledger
 }
 
 fn part(attempt: u32, place: u16) -> PartiallySigned {
@@ -139,16 +139,16 @@ fn partial(attempt: u32, place: u16) -> Command {
     Command::RecordPartial { transfer: transfer(1), partial: part(attempt, place) }
 }
 
-fn places(book: &Book) -> Vec<u16> {
-    let attempts = book.state.transfers[&transfer(1)].attempts().unwrap();
+fn places(ledger: &TestLedger) -> Vec<u16> {
+    let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     attempts.partials.keys().copied().collect()
 }
 
 /// A payment that one cosigner has signed.
-fn partly_signed() -> Book {
-    let mut book = signing(&[signer(1), signer(2)], 1);
-    book.put(partial(1, 3)).unwrap();
-    book
+fn partly_signed() -> TestLedger {
+    let mut ledger = signing(&[signer(1), signer(2)], 1);
+    ledger.execute(partial(1, 3)).unwrap();
+    ledger
 }
 
 /// An attempt that others have completed.
@@ -161,133 +161,133 @@ fn find(attempt: u32) -> Command {
 }
 
 /// A payment with a second transaction, although one cosigner has signed the first.
-fn superseded() -> Book {
-    let mut book = partly_signed();
+fn superseded() -> TestLedger {
+    let mut ledger = partly_signed();
     let Command::AuthoriseAttempt { transfer, attempt, spends } =
-        attempt(&book, 2, &[signer(1), signer(2)])
+        attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
     let attempt = AttemptAuthorised { unsigned: Bytes(vec![2; 8]), ..attempt };
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger
 }
 
 /// For the golden files: the network has the first transaction.
-pub(crate) fn sent_besides() -> Book {
-    let mut book = superseded();
-    book.put(find(1)).unwrap();
-    book
+pub(crate) fn sent_besides() -> TestLedger {
+    let mut ledger = superseded();
+    ledger.execute(find(1)).unwrap();
+    ledger
 }
 
 #[test]
 fn an_earlier_attempt_that_others_completed_can_confirm() {
-    let mut book = sent_besides();
-    let transfer_state = &book.state.transfers[&transfer(1)];
+    let mut ledger = sent_besides();
+    let transfer_state = &ledger.state.transfers[&transfer(1)];
     assert!(matches!(transfer_state, Transfer::Signing(_)), "the second is still being signed");
-    assert_eq!(book.put(find(1)), Ok(vec![]), "the saga repeats its steps");
+    assert_eq!(ledger.execute(find(1)), Ok(vec![]), "the saga repeats its steps");
     // The second can be signed meanwhile, and a node can have it.
-    book.put(signed(1, 2)).unwrap();
-    book.put(broadcast(1, 2)).unwrap();
+    ledger.execute(signed(1, 2)).unwrap();
+    ledger.execute(broadcast(1, 2)).unwrap();
     let Command::ConfirmTransfer { transfer: id, confirmed, change } = confirm(1, 1, 1_000, None)
     else {
         unreachable!()
     };
     let confirmed = Confirmation { transaction: txid(0x90), ..confirmed };
-    book.put(Command::ConfirmTransfer { transfer: id, confirmed, change }).unwrap();
-    assert_eq!(book.state.transfers[&transfer(1)].name(), "confirmed");
+    ledger.execute(Command::ConfirmTransfer { transfer: id, confirmed, change }).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "confirmed");
 }
 
 #[test]
 fn others_can_complete_an_attempt_after_the_next_one_was_signed() {
-    let mut book = superseded();
-    book.put(signed(1, 2)).unwrap();
-    book.put(broadcast(1, 2)).unwrap();
-    book.put(find(1)).unwrap();
-    assert!(matches!(book.state.transfers[&transfer(1)], Transfer::Broadcast(_)));
+    let mut ledger = superseded();
+    ledger.execute(signed(1, 2)).unwrap();
+    ledger.execute(broadcast(1, 2)).unwrap();
+    ledger.execute(find(1)).unwrap();
+    assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Broadcast(_)));
     // Replacements must cost more than both now.
-    book.refused(find(3), Rule::AttemptState);
+    ledger.refused(find(3), Rule::AttemptState);
 }
 
 /// Signatures are part of a transaction's id on some networks, such as Bitcoin Cash.
 #[test]
 fn an_attempt_takes_the_signatures_that_the_network_has() {
-    let mut book = superseded();
-    book.put(signed(1, 2)).unwrap();
-    book.put(find(2)).unwrap();
-    assert_eq!(book.put(find(2)), Ok(vec![]), "the saga repeats its steps");
-    book.put(broadcast(1, 2)).unwrap();
-    let attempts = book.state.transfers[&transfer(1)].attempts().unwrap();
+    let mut ledger = superseded();
+    ledger.execute(signed(1, 2)).unwrap();
+    ledger.execute(find(2)).unwrap();
+    assert_eq!(ledger.execute(find(2)), Ok(vec![]), "the saga repeats its steps");
+    ledger.execute(broadcast(1, 2)).unwrap();
+    let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     let current = attempts.signed.as_ref().unwrap();
     assert_eq!((&current.transaction, &attempts.complete[&2].signed), (&txid(0x90), current));
 }
 
 #[test]
 fn only_an_earlier_unsigned_attempt_can_be_found() {
-    let mut book = superseded();
+    let mut ledger = superseded();
     for attempt in [0, 2, 3] {
-        book.refused(find(attempt), Rule::AttemptState);
+        ledger.refused(find(attempt), Rule::AttemptState);
     }
     // The same transaction under another number is the current one.
     let mut again = partly_signed();
-    again.put(attempt(&again, 2, &[signer(2)])).unwrap();
+    again.execute(attempt(&again, 2, &[signer(2)])).unwrap();
     again.refused(find(1), Rule::AttemptState);
     let mut early = wallet_of(&[signer(1), signer(2)], 1);
     early.refused(find(1), Rule::TransferState);
     early.approve_transfer(1, LTC_WALLET, 1_000);
     early.refused(find(1), Rule::TransferState);
-    book.put(find(1)).unwrap();
+    ledger.execute(find(1)).unwrap();
 }
 
 #[test]
 fn each_cosigner_signs_once_before_the_transaction_is_complete() {
-    let mut book = partly_signed();
+    let mut ledger = partly_signed();
     let mut other = part(1, 3);
     other.signatures = vec![Bytes(vec![6; 64])];
     for again in [part(1, 3), other] {
         let record = Command::RecordPartial { transfer: transfer(1), partial: again };
-        assert_eq!(book.put(record), Ok(vec![]), "the first word of a place counts");
+        assert_eq!(ledger.execute(record), Ok(vec![]), "the first word of a place counts");
     }
-    book.put(partial(1, 1)).unwrap();
-    assert_eq!(places(&book), [1, 3]);
-    book.put(signed(1, 1)).unwrap();
-    assert_eq!(book.put(partial(1, 2)), Ok(vec![]), "a late cosigner is no news");
-    assert!(matches!(book.state.transfers[&transfer(1)], Transfer::Signed(_)));
+    ledger.execute(partial(1, 1)).unwrap();
+    assert_eq!(places(&ledger), [1, 3]);
+    ledger.execute(signed(1, 1)).unwrap();
+    assert_eq!(ledger.execute(partial(1, 2)), Ok(vec![]), "a late cosigner is no news");
+    assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Signed(_)));
 }
 
 #[test]
 fn a_partial_signature_after_a_reorganisation_changes_nothing() {
-    let mut book = partly_signed();
-    book.put(signed(1, 1)).unwrap();
-    book.put(broadcast(1, 1)).unwrap();
+    let mut ledger = partly_signed();
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.execute(broadcast(1, 1)).unwrap();
     // The first transaction is confirmed while cosigners sign its replacement.
     let Command::AuthoriseAttempt { transfer: id, attempt, spends } =
-        attempt(&book, 2, &[signer(1), signer(2)])
+        attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
     let unsigned = Bytes(vec![2; 8]);
     let fee = Amount::new(600);
     let attempt = AttemptAuthorised { unsigned, fee, ..attempt };
-    book.put(Command::AuthoriseAttempt { transfer: id, attempt, spends }).unwrap();
-    book.put(confirm(1, 1, 1_000, None)).unwrap();
-    book.put(Command::ReorganiseTransfer { transfer: id }).unwrap();
-    assert_eq!(book.put(partial(2, 3)), Ok(vec![]));
+    ledger.execute(Command::AuthoriseAttempt { transfer: id, attempt, spends }).unwrap();
+    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
+    ledger.execute(Command::ReorganiseTransfer { transfer: id }).unwrap();
+    assert_eq!(ledger.execute(partial(2, 3)), Ok(vec![]));
 }
 
 /// The cosigner's place must exist.
 #[test]
 fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
-    let mut book = signing(&[signer(1), signer(2)], 1);
+    let mut ledger = signing(&[signer(1), signer(2)], 1);
     for (attempt, place) in [(1, 0), (1, 4), (2, 1), (0, 1)] {
-        book.refused(partial(attempt, place), Rule::AttemptState);
+        ledger.refused(partial(attempt, place), Rule::AttemptState);
     }
     for signatures in [vec![], vec![Bytes(vec![5; 63])], vec![Bytes(vec![5; 64]), Bytes(vec![])]] {
         let partial = PartiallySigned { signatures, ..part(1, 1) };
         let record = Command::RecordPartial { transfer: transfer(1), partial };
-        book.refused(record, Rule::AttemptState);
+        ledger.refused(record, Rule::AttemptState);
     }
-    let mut single = Book::funded();
+    let mut single = TestLedger::funded();
     single.start_signing(1, LTC_WALLET, 1_000);
     single.refused(partial(1, 1), Rule::AttemptState);
     single.refused(
@@ -299,76 +299,77 @@ fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
 /// Together they can complete it.
 #[test]
 fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
-    let mut book = wallet_of(&[signer(1), signer(2)], 1);
-    book.approve_transfer(1, LTC_WALLET, 1_000);
+    let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let strange: [&[SignerId]; 3] = [&[], &[signer(3)], &[signer(1), signer(1)]];
     for signers in strange {
-        book.refused(attempt(&book, 1, signers), Rule::AttemptState);
+        ledger.refused(attempt(&ledger, 1, signers), Rule::AttemptState);
     }
     // One signer, and the outside cosigner.
-    book.put(attempt(&book, 1, &[signer(2)])).unwrap();
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    let Command::AuthoriseAttempt { spends: Spends::Utxos(coins), .. } = book.attempt(1, 2) else {
+    ledger.execute(attempt(&ledger, 1, &[signer(2)])).unwrap();
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    let Command::AuthoriseAttempt { spends: Spends::Utxos(coins), .. } = ledger.attempt(1, 2)
+    else {
         unreachable!()
     };
     assert_eq!(coins.len(), 1);
     // Two outside cosigners can complete it without our signer.
-    let mut book = wallet_of(&[signer(1)], 2);
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.put(attempt(&book, 1, &[])).unwrap();
+    let mut ledger = wallet_of(&[signer(1)], 2);
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.execute(attempt(&ledger, 1, &[])).unwrap();
 }
 
 /// They carry over to the next attempt if it has the same transaction.
 #[test]
 fn partial_signatures_count_for_a_repeated_transaction() {
-    let mut book = signing(&[signer(1), signer(2)], 1);
-    book.put(partial(1, 3)).unwrap();
-    book.put(attempt(&book, 2, &[signer(2)])).unwrap();
-    assert_eq!(places(&book), [3], "the same transaction");
-    book.refused(partial(1, 1), Rule::AttemptState);
+    let mut ledger = signing(&[signer(1), signer(2)], 1);
+    ledger.execute(partial(1, 3)).unwrap();
+    ledger.execute(attempt(&ledger, 2, &[signer(2)])).unwrap();
+    assert_eq!(places(&ledger), [3], "the same transaction");
+    ledger.refused(partial(1, 1), Rule::AttemptState);
     let Command::AuthoriseAttempt { transfer, attempt, spends } =
-        attempt(&book, 3, &[signer(1), signer(2)])
+        attempt(&ledger, 3, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
     let attempt = AttemptAuthorised { unsigned: Bytes(vec![2; 8]), ..attempt };
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    assert!(places(&book).is_empty(), "another transaction");
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    assert!(places(&ledger).is_empty(), "another transaction");
 }
 
 /// It can be cancelled.
 #[test]
 fn a_transfer_with_outside_cosigners_never_fails() {
-    let mut book = signing(&[signer(1), signer(2)], 1);
-    book.refused(book.fail(1), Rule::TransferAbstentions);
+    let mut ledger = signing(&[signer(1), signer(2)], 1);
+    ledger.refused(ledger.fail(1), Rule::TransferAbstentions);
     let Command::AuthoriseAttempt { transfer: id, attempt, .. } =
-        attempt(&book, 2, &[signer(1), signer(2)])
+        attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    book.put(Command::AuthoriseReturn { transfer: id, returned }).unwrap();
-    assert_eq!(book.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
-    let mut book = signing(&[signer(1)], 2);
-    book.refused(book.fail(1), Rule::TransferAbstentions);
+    ledger.execute(Command::AuthoriseReturn { transfer: id, returned }).unwrap();
+    assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    let mut ledger = signing(&[signer(1)], 2);
+    ledger.refused(ledger.fail(1), Rule::TransferAbstentions);
     let abandon = Abandon { transfer: transfer(1), excluded_by: None }.into();
     let proposal = ProposalId(Uuid::from_u128(0xe9));
     let maker = MAKER;
-    let expires_at = book.in_an_hour();
-    book.put(Command::Propose { proposal, subject: abandon, maker, expires_at }).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
-    assert!(book.state.transfers[&transfer(1)].attempts().unwrap().is_abandoned());
+    let expires_at = ledger.in_an_hour();
+    ledger.execute(Command::Propose { proposal, subject: abandon, maker, expires_at }).unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
+    assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_abandoned());
 }
 
 #[test]
 fn a_forged_proof_of_a_cosigner_is_refused() {
-    let mut book = wallet_of(&[signer(1), signer(2)], 1);
+    let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
     let fresh = || CosignerProven { epoch: 1, place: 3, signature: Bytes(vec![7; 64]) };
-    let mut unproven = Book::founded();
-    unproven.put(request_multisig(&[signer(1), signer(2)], 1)).unwrap();
+    let mut unproven = TestLedger::founded();
+    unproven.execute(request_multisig(&[signer(1), signer(2)], 1)).unwrap();
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
-    assert!(unproven.put(prove(fresh())).is_err(), "the key is not made yet");
-    assert_eq!(book.put(prove(fresh())), Ok(vec![]), "the first word of a place counts");
+    assert!(unproven.execute(prove(fresh())).is_err(), "the key is not made yet");
+    assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "the first word of a place counts");
     let mut half = made(&[signer(1), signer(2)], 1);
     for wrong in [
         CosignerProven { place: 0, ..fresh() },
@@ -376,10 +377,10 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
         CosignerProven { epoch: 2, ..fresh() },
         CosignerProven { signature: Bytes(vec![7; 63]), ..fresh() },
     ] {
-        assert!(half.put(prove(wrong)).is_err());
+        assert!(half.execute(prove(wrong)).is_err());
     }
-    half.put(prove(fresh())).unwrap();
-    assert_eq!(half.put(prove(fresh())), Ok(vec![]));
+    half.execute(prove(fresh())).unwrap();
+    assert_eq!(half.execute(prove(fresh())), Ok(vec![]));
     // One proof is not enough for a wallet.
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
@@ -392,17 +393,17 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
 fn a_multisig_key_needs_a_spare_cosigner_and_one_of_our_signers() {
     for (signers, cosigners, threshold) in [(0, 3, 2), (1, 1, 2), (3, 0, 3), (3, 0, 1), (4, 7, 2)] {
         let signers: Vec<_> = (1..=signers).map(signer).collect();
-        let mut book = Book::founded();
+        let mut ledger = TestLedger::founded();
         let mut command = request_multisig(&signers, cosigners);
         if let Command::RequestKey { plan, .. } = &mut command {
             plan.threshold = threshold;
         }
-        book.refused(command, Rule::CeremonyPlan);
+        ledger.refused(command, Rule::CeremonyPlan);
     }
-    let mut book = Book::founded();
+    let mut ledger = TestLedger::founded();
     let mut twice = request_multisig(&[signer(1)], 2);
     if let Command::RequestKey { cosigners, .. } = &mut twice {
         cosigners[1].key = cosigners[0].key.clone();
     }
-    book.refused(twice, Rule::CeremonyPlan);
+    ledger.refused(twice, Rule::CeremonyPlan);
 }

@@ -1,7 +1,7 @@
 //! Accounts, addresses and deposits, and what a reorganisation does to them.
 
 use crate::{
-    book::*, commands::*, institution::name_requested, names::*, policy::enact,
+    commands::*, institution::name_requested, ledger::*, names::*, policy::enact,
     signer_programs::reach,
 };
 use strongroom_domain::{
@@ -16,21 +16,21 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-fn claim(book: &Book, account: AccountId) -> &Claim {
-    book.state.accounts[&account].claim().unwrap()
+fn claim(ledger: &TestLedger, account: AccountId) -> &Claim {
+    ledger.state.accounts[&account].claim().unwrap()
 }
 
-fn totals(book: &Book) -> (u128, u128, u128) {
-    let claim = claim(book, LTC_ACCOUNT);
+fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
+    let claim = claim(ledger, LTC_ACCOUNT);
     (claim.total.units(), claim.pending().units(), claim.shortfall.units())
 }
 
 #[test]
 fn ids_are_taken_once() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    book.refused(
+    ledger.refused(
         Command::OpenAccount { account, client, asset: LTC, person: MAKER },
         Rule::IdTaken,
     );
@@ -38,135 +38,135 @@ fn ids_are_taken_once() {
     let network = Network::LITECOIN_REGTEST;
     let key = FROST_KEY;
     let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER };
-    book.refused(create, Rule::IdTaken);
+    ledger.refused(create, Rule::IdTaken);
 }
 
 #[test]
 fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
-    let mut book = Book::with_wallets();
-    book.refused(name_requested(MAKER, LTC_ACCOUNT, "case 7"), Rule::RoleMissing);
-    book.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), Rule::ReasonMissing);
+    let mut ledger = TestLedger::with_wallets();
+    ledger.refused(name_requested(MAKER, LTC_ACCOUNT, "case 7"), Rule::RoleMissing);
+    ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), Rule::ReasonMissing);
     let unknown = AccountId(Uuid::from_u128(0x2f));
-    book.refused(name_requested(AUDITOR, unknown, "case 7"), Rule::AccountState);
+    ledger.refused(name_requested(AUDITOR, unknown, "case 7"), Rule::AccountState);
     // Each request is an entry, also a repeated one.
     for _ in 0..2 {
-        let events = book.put(name_requested(AUDITOR, LTC_ACCOUNT, "case 7")).unwrap();
+        let events = ledger.execute(name_requested(AUDITOR, LTC_ACCOUNT, "case 7")).unwrap();
         assert_eq!(events.len(), 1);
     }
 }
 
 #[test]
 fn addresses_are_derived_in_order_and_belong_to_an_account() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let rule = Rule::AddressState;
-    book.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), rule);
-    book.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), rule);
-    book.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), rule);
-    book.put(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 1)).unwrap();
+    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), rule);
+    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), rule);
+    ledger.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), rule);
+    ledger.execute(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 1)).unwrap();
     let Command::DeriveAddress { wallet, mut derived } =
         derive(LTC_WALLET, address("rltc1qnew2"), Branch::Deposit, 2)
     else {
         unreachable!()
     };
     derived.account = None;
-    book.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, rule);
+    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, rule);
     derived.account = Some(ETH_ACCOUNT);
-    book.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, Rule::AccountState);
+    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, Rule::AccountState);
     derived.account = Some(AccountId(Uuid::from_u128(0x2f)));
-    book.refused(Command::DeriveAddress { wallet, derived }, Rule::AccountState);
+    ledger.refused(Command::DeriveAddress { wallet, derived }, Rule::AccountState);
 }
 
 #[test]
 fn a_key_that_cannot_derive_has_one_address() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let again = derive(ETH_WALLET, eth_address(), Branch::Deposit, 0);
-    assert_eq!(book.put(again), Ok(vec![]));
+    assert_eq!(ledger.execute(again), Ok(vec![]));
     let second = derive(ETH_WALLET, address("0xSecond"), Branch::Deposit, 1);
-    book.refused(second, Rule::WalletSingleAddress);
+    ledger.refused(second, Rule::WalletSingleAddress);
 }
 
 #[test]
 fn a_deposit_is_credited_at_its_confirmations() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let credit = |confirmations| Command::CreditDeposit { deposit, confirmations };
-    book.refused(credit(3), Rule::DepositState);
-    book.put(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    assert_eq!(book.put(Command::SeeDeposit { deposit, seen }), Ok(vec![]));
-    book.refused(credit(2), Rule::DepositState);
-    assert_eq!(totals(&book), (0, 0, 0));
-    book.put(credit(3)).unwrap();
-    assert_eq!(totals(&book), (5_000, 0, 0));
-    book.refused(credit(4), Rule::DepositState);
+    ledger.refused(credit(3), Rule::DepositState);
+    ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
+    assert_eq!(ledger.execute(Command::SeeDeposit { deposit, seen }), Ok(vec![]));
+    ledger.refused(credit(2), Rule::DepositState);
+    assert_eq!(totals(&ledger), (0, 0, 0));
+    ledger.execute(credit(3)).unwrap();
+    assert_eq!(totals(&ledger), (5_000, 0, 0));
+    ledger.refused(credit(4), Rule::DepositState);
 }
 
 #[test]
 fn a_deposit_must_match_its_place_and_address() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let see = |deposit, seen| Command::SeeDeposit { deposit, seen };
     let other = DepositId(Uuid::from_u128(9));
-    book.refused(see(other, seen.clone()), Rule::DepositState);
+    ledger.refused(see(other, seen.clone()), Rule::DepositState);
     let mut wrong = seen.clone();
     wrong.account = ETH_ACCOUNT;
-    book.refused(see(deposit, wrong), Rule::AddressState);
+    ledger.refused(see(deposit, wrong), Rule::AddressState);
     let mut wrong = seen.clone();
     wrong.address = address("rltc1qchange");
-    book.refused(see(deposit, wrong), Rule::AddressState);
+    ledger.refused(see(deposit, wrong), Rule::AddressState);
     let mut wrong = seen;
     wrong.amount = Amount::ZERO;
-    book.refused(see(deposit, wrong), Rule::AmountInvalid);
+    ledger.refused(see(deposit, wrong), Rule::AmountInvalid);
 }
 
 #[test]
 fn a_deposit_reorganised_before_it_is_final_changes_no_balance() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     let (deposit, mut seen) = seen(LTC_WALLET, 1, 5_000);
-    book.put(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.refused(Command::CreditDeposit { deposit, confirmations: 9 }, Rule::DepositState);
+    ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.refused(Command::CreditDeposit { deposit, confirmations: 9 }, Rule::DepositState);
     seen.block = block(9);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    assert_eq!(totals(&book), (5_000, 0, 0));
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
 
 /// It can come again.
 #[test]
 fn a_final_deposit_that_is_reorganised_is_taken_back() {
-    let mut book = Book::with_wallets();
-    let deposit = book.deposit(LTC_WALLET, 1, 5_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    assert_eq!(totals(&book), (0, 0, 0));
-    book.refused(Command::ReorganiseDeposit { deposit }, Rule::DepositState);
-    book.deposit(LTC_WALLET, 1, 5_000);
-    assert_eq!(totals(&book), (5_000, 0, 0));
+    let mut ledger = TestLedger::with_wallets();
+    let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    assert_eq!(totals(&ledger), (0, 0, 0));
+    ledger.refused(Command::ReorganiseDeposit { deposit }, Rule::DepositState);
+    ledger.deposit(LTC_WALLET, 1, 5_000);
+    assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
 
 /// The next deposit covers it.
 #[test]
 fn a_spent_deposit_that_is_reorganised_leaves_a_shortfall() {
-    let mut book = Book::with_wallets();
-    let deposit = book.deposit(LTC_WALLET, 1, 5_000);
-    book.start_signing(1, LTC_WALLET, 3_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    let mut ledger = TestLedger::with_wallets();
+    let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
+    ledger.start_signing(1, LTC_WALLET, 3_000);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     // Only 5 000 less the hold of 4 000 could be taken back.
-    assert_eq!(totals(&book), (4_000, 4_000, 4_000));
-    book.refused(book.request(2, LTC_WALLET, 1), Rule::AccountShortfall);
-    book.deposit(LTC_WALLET, 2, 4_500);
-    assert_eq!(totals(&book), (4_500, 4_000, 0));
-    book.put(book.fail(1)).unwrap();
-    assert_eq!(totals(&book), (4_500, 0, 0));
+    assert_eq!(totals(&ledger), (4_000, 4_000, 4_000));
+    ledger.refused(ledger.request(2, LTC_WALLET, 1), Rule::AccountShortfall);
+    ledger.deposit(LTC_WALLET, 2, 4_500);
+    assert_eq!(totals(&ledger), (4_500, 4_000, 0));
+    ledger.execute(ledger.fail(1)).unwrap();
+    assert_eq!(totals(&ledger), (4_500, 0, 0));
 }
 
 #[test]
 fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
-    let mut book = Book::with_wallets();
-    let deposit = book.deposit(LTC_WALLET, 1, 5_000);
-    book.start_signing(1, LTC_WALLET, 3_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.put(book.fail(1)).unwrap();
-    let Funds::Coins(coins) = &book.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
+    let mut ledger = TestLedger::with_wallets();
+    let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
+    ledger.start_signing(1, LTC_WALLET, 3_000);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(ledger.fail(1)).unwrap();
+    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
         unreachable!()
     };
     assert!(coins.free.is_empty() && coins.reserved.is_empty());
@@ -174,58 +174,58 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
 
 #[test]
 fn a_lost_balance_is_missing_until_it_returns() {
-    let mut book = Book::with_wallets();
-    let deposit = book.deposit(ETH_WALLET, 1, 5_000);
-    book.start_signing(1, ETH_WALLET, 3_000);
-    book.put(signed(1, 1)).unwrap();
-    book.put(confirm(1, 1, 3_000, None)).unwrap();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    let balance = |book: &Book| {
-        let Funds::Balance(balance) = &book.state.wallets[&ETH_WALLET].holding().unwrap().funds
+    let mut ledger = TestLedger::with_wallets();
+    let deposit = ledger.deposit(ETH_WALLET, 1, 5_000);
+    ledger.start_signing(1, ETH_WALLET, 3_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.execute(confirm(1, 1, 3_000, None)).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    let balance = |ledger: &TestLedger| {
+        let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
         else {
             unreachable!()
         };
         let ether = balance.of(ETH);
         (ether.amount.units(), ether.missing.units(), balance.lowest_nonce())
     };
-    assert_eq!(balance(&book), (0, 3_400, 1));
-    book.deposit(ETH_WALLET, 1, 5_000);
-    assert_eq!(balance(&book), (1_600, 0, 1));
+    assert_eq!(balance(&ledger), (0, 3_400, 1));
+    ledger.deposit(ETH_WALLET, 1, 5_000);
+    assert_eq!(balance(&ledger), (1_600, 0, 1));
 }
 
 #[test]
 fn a_deposit_is_settled_once_a_later_one_shows_how_deep_it_is() {
-    let mut book = Book::with_wallets();
-    let first = book.deposit(LTC_WALLET, 1, 5_000);
+    let mut ledger = TestLedger::with_wallets();
+    let first = ledger.deposit(LTC_WALLET, 1, 5_000);
     let later = seen(LTC_WALLET, 2, 7);
     let again = seen(LTC_WALLET, 1, 5_000).1;
-    book.put(Command::SeeDeposit { deposit: later.0, seen: later.1 }).unwrap();
-    let confirmations = standing_policy(&book).settled_after(Network::LITECOIN_REGTEST) - 1;
-    assert!(matches!(book.state.deposits[&first], Deposit::Credited(_)));
-    book.put(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
-    assert_eq!(book.state.deposits[&first], Deposit::Settled);
-    assert_eq!(book.put(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
-    book.refused(Command::ReorganiseDeposit { deposit: first }, Rule::DepositState);
-    book.put(Command::ReorganiseDeposit { deposit: later.0 }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit: later.0, seen: later.1 }).unwrap();
+    let confirmations = standing_policy(&ledger).settled_after(Network::LITECOIN_REGTEST) - 1;
+    assert!(matches!(ledger.state.deposits[&first], Deposit::Credited(_)));
+    ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
+    assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
+    assert_eq!(ledger.execute(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
+    ledger.refused(Command::ReorganiseDeposit { deposit: first }, Rule::DepositState);
+    ledger.execute(Command::ReorganiseDeposit { deposit: later.0 }).unwrap();
 }
 
 /// A UTXO with 7 of the native coins and 250 of a token, neither of which is credited. Returns the deposit
 /// of the token, and that of the coins. Only the sender of the coins is known.
-fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (Book, [DepositId; 2]) {
+fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId; 2]) {
     let network = Network::CARDANO;
     let usdx = "cardano/usdx".parse().unwrap();
     let wallet = LTC_WALLET;
     let account = LTC_ACCOUNT;
     let asset = network.native_asset();
-    let mut book = Book::founded();
-    enact(&mut book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
+    let mut ledger = TestLedger::founded();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = "native:ab".parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(usdx, token);
         policy.confirmations.insert(network, 1);
         change(policy);
     });
-    book.put(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
     let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
     let place = DepositSeen::place_in(&coins.place, usdx);
     let token = DepositSeen { asset: usdx, amount: Amount::new(250), place, ..coins.clone() };
@@ -242,15 +242,15 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (Book, [DepositId; 2]) {
         (Stream::Deposit(deposits[0]), DepositEvent::from(token).into()),
         (Stream::Deposit(deposits[1]), DepositEvent::from(coins).into()),
     ] {
-        book.state.apply(stream, &event, book.now).unwrap();
+        ledger.state.apply(stream, &event, ledger.now).unwrap();
     }
-    (book, deposits)
+    (ledger, deposits)
 }
 
 /// The token may have been credited before, from a block that is long over.
 #[test]
 fn a_utxo_has_its_token_once_its_native_coins_are_credited() {
-    let (Book { mut state, now, .. }, [token, deposit]) = utxo_with_token(|_| ());
+    let (TestLedger { mut state, now, .. }, [token, deposit]) = utxo_with_token(|_| ());
     let confirmations = 500;
     let earlier = DepositEvent::from(Credited { confirmations }).into();
     state.apply(Stream::Deposit(token), &earlier, now).unwrap();
@@ -266,7 +266,7 @@ fn a_utxo_has_its_token_once_its_native_coins_are_credited() {
 /// Whoever can spend the coins can spend the token too.
 #[test]
 fn coins_wait_until_the_token_beside_them_is_cleared() {
-    let (Book { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
+    let (TestLedger { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
         let lists = ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 };
         policy.compliance = Some(ComplianceRules {
             lists,
@@ -289,12 +289,12 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
 
 #[test]
 fn only_signers_of_the_charter_can_be_reached_or_lost() {
-    let mut book = Book::founded();
+    let mut ledger = TestLedger::founded();
     let signer = signer(1);
     let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };
-    assert_eq!(book.put(reach(&book, 1)).unwrap().len(), 1);
-    assert_eq!(book.put(reach(&book, 1)), Ok(vec![]));
-    assert_eq!(book.put(lose()).unwrap().len(), 1);
-    assert_eq!(book.put(lose()), Ok(vec![]));
-    book.refused(reach(&book, 99), Rule::SignerState);
+    assert_eq!(ledger.execute(reach(&ledger, 1)).unwrap().len(), 1);
+    assert_eq!(ledger.execute(reach(&ledger, 1)), Ok(vec![]));
+    assert_eq!(ledger.execute(lose()).unwrap().len(), 1);
+    assert_eq!(ledger.execute(lose()), Ok(vec![]));
+    ledger.refused(reach(&ledger, 99), Rule::SignerState);
 }

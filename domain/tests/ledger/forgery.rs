@@ -1,7 +1,7 @@
 //! A hostile server has a whole log, and writes it again with something changed. It can link its
 //! entries as it likes, but it has nobody's key. No reader accepts the result.
 
-use crate::{book::*, bookings, commands::*, names::*};
+use crate::{bookings, commands::*, ledger::*, names::*};
 use serde_json::Value;
 use std::{iter, sync::OnceLock};
 use strongroom_domain::{
@@ -16,25 +16,25 @@ use uuid::Uuid;
 fn history() -> &'static [Recorded] {
     static HISTORY: OnceLock<Vec<Recorded>> = OnceLock::new();
     HISTORY.get_or_init(|| {
-        let mut book = Book::funded();
+        let mut ledger = TestLedger::funded();
         let proposal = ProposalId(Uuid::from_u128(0x9a));
-        crate::policy::enact(&mut book, proposal, |_| ());
-        bookings::allow(&mut book, "board");
-        bookings::carry_out(&mut book, &bookings::sale("trades", 1_000));
-        book.put(Command::ResumeLog(book.certificate(1, &[ANN, CAT]))).unwrap();
+        crate::policy::enact(&mut ledger, proposal, |_| ());
+        bookings::allow(&mut ledger, "board");
+        bookings::carry_out(&mut ledger, &bookings::sale("trades", 1_000));
+        ledger.execute(Command::ResumeLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-            book.start_signing(n, wallet, 500_000);
-            book.put(signed(n, 1)).unwrap();
-            book.put(broadcast(n, 1)).unwrap();
-            book.put(confirm(n, 1, 500_000, None)).unwrap();
+            ledger.start_signing(n, wallet, 500_000);
+            ledger.execute(signed(n, 1)).unwrap();
+            ledger.execute(broadcast(n, 1)).unwrap();
+            ledger.execute(confirm(n, 1, 500_000, None)).unwrap();
         }
         for (n, wallet) in [(3, LTC_WALLET), (4, ETH_WALLET)] {
-            book.start_signing(n, wallet, 1_000);
-            book.put(book.fail(n)).unwrap();
+            ledger.start_signing(n, wallet, 1_000);
+            ledger.execute(ledger.fail(n)).unwrap();
         }
-        crate::stuck::play(&mut book, 0x20);
-        book.start_signing(5, LTC_WALLET, 2_000);
-        book.history
+        crate::stuck::play(&mut ledger, 0x20);
+        ledger.start_signing(5, LTC_WALLET, 2_000);
+        ledger.history
     })
 }
 

@@ -3,7 +3,7 @@
 //! date, and one that isn't newer than a forgotten one is refused. For deposits, the height of their
 //! block counts instead.
 
-use crate::{book::*, commands::*, names::*, signer_programs::reach};
+use crate::{commands::*, ledger::*, names::*, signer_programs::reach};
 use strongroom_domain::{
     Command, DepositId, Intent, Network, ProposalId, REMEMBERED_S, Rule, Spends, Timestamp,
     TransferId,
@@ -18,40 +18,40 @@ fn dated(time: Timestamp) -> Uuid {
 }
 
 /// Waits until everything that is over now is forgotten.
-pub(crate) fn forget(book: &mut Book) {
-    book.wait(REMEMBERED_S + 3_600);
-    book.put(reach(book, 1)).unwrap();
+pub(crate) fn forget(ledger: &mut TestLedger) {
+    ledger.wait(REMEMBERED_S + 3_600);
+    ledger.execute(reach(ledger, 1)).unwrap();
 }
 
 /// A request for 1 000 of the client's ether.
-fn request(book: &Book, transfer: Uuid, proposal: Uuid) -> Command {
+fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
     let intent = Intent { transfer: TransferId(transfer), ..intent(1, ETH_WALLET, 1_000) };
     let proposal = ProposalId(proposal);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
 }
 
 /// Credits the client with 1 400 in a block of this height.
-fn deposit(book: &mut Book, height: u64) {
+fn deposit(ledger: &mut TestLedger, height: u64) {
     let place = format!("{height:064x}");
     let hash = txid(1);
     let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
     let block = BlockRef { height, hash };
     let seen = DepositSeen { place, block, ..seen(ETH_WALLET, 1, 1_400).1 };
-    book.write(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.write(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
 /// Carries out a payment of 1 000 of the client's ether, for which the network takes 400.
-pub(crate) fn pay(book: &mut Book, intent: Intent) {
+pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     let transfer = intent.transfer;
-    let proposal = ProposalId(dated(book.now));
-    let expires_at = book.in_an_hour();
-    book.write(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
+    let proposal = ProposalId(dated(ledger.now));
+    let expires_at = ledger.in_an_hour();
+    ledger.write(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
     for person in [ANN, BEN] {
-        book.write(book.answer(proposal, person, Answer::Approve)).unwrap();
+        ledger.write(ledger.answer(proposal, person, Answer::Approve)).unwrap();
     }
-    let holding = book.state.wallets[&ETH_WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&ETH_WALLET].holding().unwrap();
     let spends = Spends::AccountNonce(holding.funds.balance().unwrap().lowest_nonce());
     let Command::RecordSigned { signed, .. } = signed(1, 1) else { unreachable!() };
     let Command::ConfirmTransfer { confirmed, change, .. } = confirm(1, 1, 1_000, None) else {
@@ -64,112 +64,112 @@ pub(crate) fn pay(book: &mut Book, intent: Intent) {
         Command::ConfirmTransfer { transfer, confirmed, change },
         Command::SettleTransfer { transfer },
     ] {
-        book.write(command).unwrap();
+        ledger.write(command).unwrap();
     }
 }
 
 #[test]
 fn memory_does_not_grow_with_the_number_of_payments() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     // A deposit and a payment every 12 hours. After 100 days, the sums for limits over time are complete.
     let mut sizes = Vec::new();
     for n in 1..=2_000 {
-        book.wait(43_200);
-        deposit(&mut book, 10_000_000 + 1_000 * n);
-        let transfer = TransferId(dated(book.now));
-        pay(&mut book, Intent { transfer, ..intent(1, ETH_WALLET, 1_000) });
+        ledger.wait(43_200);
+        deposit(&mut ledger, 10_000_000 + 1_000 * n);
+        let transfer = TransferId(dated(ledger.now));
+        pay(&mut ledger, Intent { transfer, ..intent(1, ETH_WALLET, 1_000) });
         if n == 200 || n == 2_000 {
-            sizes.push(serde_json::to_vec(&book.state).unwrap().len());
+            sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
         }
     }
     // Some counters have more digits.
     assert!(sizes[0].abs_diff(sizes[1]) < 100, "{sizes:?} bytes after 200 and 2 000 payments");
-    let state = &book.state;
+    let state = &ledger.state;
     assert_eq!(state.transfers.len() + state.closed.transfers, 2_000);
     assert_eq!(state.deposits.len() + state.closed.deposits, 2_006);
 }
 
 #[test]
 fn ids_of_forgotten_payments_and_proposals_are_refused() {
-    let mut book = Book::funded();
-    let old = dated(book.now);
-    let older = dated(Timestamp::from_micros(book.now.micros() - 1_000));
-    book.put(request(&book, old, old)).unwrap();
-    book.put(Command::CancelProposal { proposal: ProposalId(old), person: MAKER }).unwrap();
-    book.wait(3_600);
-    book.refused(request(&book, old, old), Rule::IdTaken);
-    forget(&mut book);
-    assert!(book.state.transfers.is_empty() && book.state.proposals.is_empty());
-    assert!(book.state.has_ended(TransferId(old)));
-    let new = dated(book.now);
+    let mut ledger = TestLedger::funded();
+    let old = dated(ledger.now);
+    let older = dated(Timestamp::from_micros(ledger.now.micros() - 1_000));
+    ledger.execute(request(&ledger, old, old)).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: ProposalId(old), person: MAKER }).unwrap();
+    ledger.wait(3_600);
+    ledger.refused(request(&ledger, old, old), Rule::IdTaken);
+    forget(&mut ledger);
+    assert!(ledger.state.transfers.is_empty() && ledger.state.proposals.is_empty());
+    assert!(ledger.state.has_ended(TransferId(old)));
+    let new = dated(ledger.now);
     for (transfer, proposal) in [(old, new), (new, old), (older, new), (new, older)] {
-        book.refused(request(&book, transfer, proposal), Rule::IdDate);
+        ledger.refused(request(&ledger, transfer, proposal), Rule::IdDate);
     }
     // The next higher id is new.
     let next = Uuid::from_u128(old.as_u128() + 1);
-    book.put(request(&book, next, next)).unwrap();
+    ledger.execute(request(&ledger, next, next)).unwrap();
 }
 
 /// Once it was forgotten, all usual ids would be too old.
 #[test]
 fn ids_from_the_future_are_refused() {
-    let mut book = Book::funded();
-    let now = dated(book.now);
-    let latest = dated(book.now.plus_seconds(86_400));
-    let future = dated(Timestamp::from_micros(book.now.plus_seconds(86_400).micros() + 1_000));
+    let mut ledger = TestLedger::funded();
+    let now = dated(ledger.now);
+    let latest = dated(ledger.now.plus_seconds(86_400));
+    let future = dated(Timestamp::from_micros(ledger.now.plus_seconds(86_400).micros() + 1_000));
     for (transfer, proposal) in [(future, now), (now, future), (Uuid::max(), now)] {
-        book.refused(request(&book, transfer, proposal), Rule::IdDate);
+        ledger.refused(request(&ledger, transfer, proposal), Rule::IdDate);
     }
-    book.put(request(&book, latest, latest)).unwrap();
+    ledger.execute(request(&ledger, latest, latest)).unwrap();
 }
 
 /// Otherwise whoever steals the server for a minute could stop a network's deposits for good.
 #[test]
 fn an_invented_height_does_not_make_later_deposits_too_old() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let invented = 1 << 40;
-    deposit(&mut book, invented);
+    deposit(&mut ledger, invented);
     // It settles the one before.
-    deposit(&mut book, invented + 1_000);
+    deposit(&mut ledger, invented + 1_000);
     for height in [2_000, 3_000] {
-        forget(&mut book);
-        deposit(&mut book, height);
+        forget(&mut ledger);
+        deposit(&mut ledger, height);
     }
 }
 
 #[test]
 fn a_forgotten_deposit_is_not_credited_again() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     // It settles the deposits in blocks 1 to 3.
-    deposit(&mut book, 1_000);
+    deposit(&mut ledger, 1_000);
     let see = |n| {
         let (deposit, seen) = seen(ETH_WALLET, n, 600_000);
         Command::SeeDeposit { deposit, seen }
     };
-    forget(&mut book);
-    assert!(book.put(see(3)).unwrap().is_empty(), "the server can read the block again");
-    deposit(&mut book, 2_000);
-    book.refused(see(1), Rule::DepositState);
-    book.refused(see(3), Rule::DepositState);
+    forget(&mut ledger);
+    assert!(ledger.execute(see(3)).unwrap().is_empty(), "the server can read the block again");
+    deposit(&mut ledger, 2_000);
+    ledger.refused(see(1), Rule::DepositState);
+    ledger.refused(see(3), Rule::DepositState);
     // Nobody can tell whether this one was credited, too.
     let place = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
     let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
     let late = Command::SeeDeposit { deposit, seen: DepositSeen { place, ..usual } };
-    book.refused(late, Rule::DepositState);
-    book.put(see(4)).unwrap();
+    ledger.refused(late, Rule::DepositState);
+    ledger.execute(see(4)).unwrap();
 }
 
 /// Observers would confirm the last report, because the deposit really is in that block.
 #[test]
 fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
-    let mut book = Book::funded();
-    deposit(&mut book, 1_000);
-    forget(&mut book);
-    deposit(&mut book, 2_000);
+    let mut ledger = TestLedger::funded();
+    deposit(&mut ledger, 1_000);
+    forget(&mut ledger);
+    deposit(&mut ledger, 2_000);
     let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
     let recent = DepositSeen { block: BlockRef { height: 2_001, hash: txid(1) }, ..real.clone() };
-    book.put(Command::SeeDeposit { deposit, seen: recent }).unwrap();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.refused(Command::SeeDeposit { deposit, seen: real }, Rule::DepositState);
+    ledger.execute(Command::SeeDeposit { deposit, seen: recent }).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.refused(Command::SeeDeposit { deposit, seen: real }, Rule::DepositState);
 }

@@ -1,7 +1,7 @@
 //! Compares commands and events of every type with the golden files, byte for byte. A difference
 //! means that the format of the log has changed; `docs/develop/editions.md` explains how to regenerate the files.
 
-use crate::{book::*, commands::*, fixed, institution::*, names::*};
+use crate::{commands::*, fixed, institution::*, ledger::*, names::*};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::PathBuf};
@@ -100,58 +100,58 @@ fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
 
 /// The entries of several logs, which together have every command and every type of event.
 pub(crate) fn histories() -> Vec<Vec<Recorded>> {
-    let mut book = Book::funded();
-    let put = |book: &mut Book, command| drop(book.put(command).unwrap());
+    let mut ledger = TestLedger::funded();
+    let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     for (n, wallet, change) in [(1, LTC_WALLET, Some(7_000)), (2, ETH_WALLET, None)] {
-        book.start_signing(n, wallet, 500_000);
-        put(&mut book, signed(n, 1));
-        put(&mut book, broadcast(n, 1));
-        put(&mut book, confirm(n, 1, 500_000, change));
+        ledger.start_signing(n, wallet, 500_000);
+        put(&mut ledger, signed(n, 1));
+        put(&mut ledger, broadcast(n, 1));
+        put(&mut ledger, confirm(n, 1, 500_000, change));
     }
     for (n, wallet) in [(3, LTC_WALLET), (4, ETH_WALLET)] {
-        book.start_signing(n, wallet, 1_000);
+        ledger.start_signing(n, wallet, 1_000);
         let reason = "its bytes pay somebody else".to_owned();
         let rule = strongroom_domain::Rule::SignerIntentMismatch;
         let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
-        put(&mut book, Command::RecordRefusal { transfer: transfer(n), refused });
-        let failure = book.fail(n);
-        put(&mut book, failure);
+        put(&mut ledger, Command::RecordRefusal { transfer: transfer(n), refused });
+        let failure = ledger.fail(n);
+        put(&mut ledger, failure);
     }
-    let request = book.request(5, LTC_WALLET, 10_000_001);
-    put(&mut book, request);
+    let request = ledger.request(5, LTC_WALLET, 10_000_001);
+    put(&mut ledger, request);
     for n in 6..=8 {
-        let request = book.request(n, LTC_WALLET, 1_000);
-        put(&mut book, request);
+        let request = ledger.request(n, LTC_WALLET, 1_000);
+        put(&mut ledger, request);
     }
     for who in [ANN, BEN] {
-        let decline = book.answer(transfer_proposal(6), who, Answer::Decline);
-        put(&mut book, decline);
+        let decline = ledger.answer(transfer_proposal(6), who, Answer::Decline);
+        put(&mut ledger, decline);
     }
-    put(&mut book, Command::CancelProposal { proposal: transfer_proposal(7), person: MAKER });
+    put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), person: MAKER });
     for (wallet, n) in [(LTC_WALLET, 2), (ETH_WALLET, 2)] {
         let (deposit, seen) = seen(wallet, n, 600_000);
-        put(&mut book, Command::ReorganiseDeposit { deposit });
-        put(&mut book, Command::SeeDeposit { deposit, seen });
+        put(&mut ledger, Command::ReorganiseDeposit { deposit });
+        put(&mut ledger, Command::SeeDeposit { deposit, seen });
     }
-    let reach = crate::signer_programs::reach(&book, 1);
-    put(&mut book, reach);
-    put(&mut book, Command::LoseSigner { signer: signer(1), reason: "timed out".to_owned() });
+    let reach = crate::signer_programs::reach(&ledger, 1);
+    put(&mut ledger, reach);
+    put(&mut ledger, Command::LoseSigner { signer: signer(1), reason: "timed out".to_owned() });
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
-    put(&mut book, Command::QuarantineKey { key: FROST_KEY, quarantined });
-    crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0x9a)), |_| ());
-    book.wait(3_600);
-    put(&mut book, Command::ExpireProposal { proposal: transfer_proposal(8) });
+    put(&mut ledger, Command::QuarantineKey { key: FROST_KEY, quarantined });
+    crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |_| ());
+    ledger.wait(3_600);
+    put(&mut ledger, Command::ExpireProposal { proposal: transfer_proposal(8) });
     let mut failing = crate::ceremony::approved();
     let reason = "a signer is gone".to_owned();
     put(&mut failing, Command::FailCeremony { key: FROST_KEY, reason });
-    let mut resumed = Book::founded();
+    let mut resumed = TestLedger::founded();
     let certificate = resumed.certificate(1, &[ANN, BEN]);
     put(&mut resumed, Command::ResumeLog(certificate));
-    let mut failed = Book::funded();
+    let mut failed = TestLedger::funded();
     failed.start_signing(1, ETH_WALLET, 1_000);
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
-    let books = vec![
+    let ledgers = vec![
         crate::batches::everything(),
         crate::together::approved(),
         crate::bookings::traded(),
@@ -182,9 +182,9 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
         crate::ceremony::proven(),
         stopped_and_released(),
     ];
-    let mut histories: Vec<_> = books.into_iter().map(|book| book.history).collect();
+    let mut histories: Vec<_> = ledgers.into_iter().map(|ledger| ledger.history).collect();
     histories.push(crate::stuck::history());
-    histories.extend([book.history, failing.history, resumed.history]);
+    histories.extend([ledger.history, failing.history, resumed.history]);
     histories
 }
 
@@ -295,13 +295,13 @@ fn no_payload_has_a_second_spelling() {
         let golden = match kind {
             // The golden file is about a policy, which has no such field.
             "proposal.opened" => {
-                let mut book = Book::funded();
-                let events = book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+                let mut ledger = TestLedger::funded();
+                let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
                 events.last().unwrap().encode().unwrap()
             }
             "account.hold-placed" => {
-                let mut book = Book::funded();
-                let events = book.put(book.request(1, LTC_WALLET, 500_000)).unwrap();
+                let mut ledger = TestLedger::funded();
+                let events = ledger.execute(ledger.request(1, LTC_WALLET, 500_000)).unwrap();
                 events[1].encode().unwrap()
             }
             kind => stored(kind),

@@ -4,9 +4,9 @@
 //! with which they begin, so each entry follows the nearest one above it that has the position before.
 
 use crate::{
-    book::{WithoutContentCheck as _, entry_with_payload},
     calls, clearances,
     golden::{golden, histories, write_new},
+    ledger::{WithoutContentCheck as _, entry_with_payload},
     rules,
 };
 use std::{collections::BTreeMap, fs};

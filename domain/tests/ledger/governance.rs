@@ -1,6 +1,6 @@
 //! People, rights, keys and policies, and who must approve their changes.
 
-use crate::{book::*, institution::*, names::*};
+use crate::{institution::*, ledger::*, names::*};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
 use std::collections::BTreeSet;
@@ -26,31 +26,31 @@ pub(crate) fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xa000 + n))
 }
 
-pub(crate) fn propose(book: &Book, n: u128, subject: Subject) -> Command {
+pub(crate) fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let proposal = proposal_id(n);
     let maker = MAKER;
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::Propose { proposal, subject, maker, expires_at }
 }
 
-fn people(book: &Book, n: u128, change: &PeopleChange) -> Command {
-    propose(book, n, Subject::People(change.clone()))
+fn people(ledger: &TestLedger, n: u128, change: &PeopleChange) -> Command {
+    propose(ledger, n, Subject::People(change.clone()))
 }
 
 /// Proposes something, which two people approve.
-fn propose_and_approve(book: &mut Book, n: u128, subject: Subject) {
-    book.put(propose(book, n, subject)).unwrap();
-    book.approve(proposal_id(n), &[ANN, BEN]);
+fn propose_and_approve(ledger: &mut TestLedger, n: u128, subject: Subject) {
+    ledger.execute(propose(ledger, n, subject)).unwrap();
+    ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-pub(crate) fn change(book: &mut Book, n: u128, change: PeopleChange) {
-    propose_and_approve(book, n, Subject::People(change));
+pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: PeopleChange) {
+    propose_and_approve(ledger, n, Subject::People(change));
 }
 
-fn refused(book: &Book, change: PeopleChange, rule: Rule) {
-    let mut book = book.clone();
-    let command = people(&book, 99, &change);
-    book.refused(command, rule);
+fn refused(ledger: &TestLedger, change: PeopleChange, rule: Rule) {
+    let mut ledger = ledger.clone();
+    let command = people(&ledger, 99, &change);
+    ledger.refused(command, rule);
 }
 
 fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
@@ -114,99 +114,106 @@ fn answer_with(
 }
 
 /// An institution whose policies wait before they come into force.
-fn book_with_policy_delay() -> Book {
+fn book_with_policy_delay() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.policy_delay_s = DELAY_S;
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    book.create_wallets().fund()
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    ledger.create_wallets().fund()
 }
 
-fn next_policy(book: &Book) -> Policy {
-    let mut policy = book.state.charter.in_force().unwrap().policy.clone();
+fn next_policy(ledger: &TestLedger) -> Policy {
+    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
 
-fn without_exchange(book: &Book) -> Policy {
-    let mut policy = next_policy(book);
+fn without_exchange(ledger: &TestLedger) -> Policy {
+    let mut policy = next_policy(ledger);
     policy.destinations.clear();
     policy
 }
 
-fn charter_in_force(book: &Book) -> &strongroom_domain::charter::CharterInForce {
-    book.state.charter.in_force().unwrap()
+fn charter_in_force(ledger: &TestLedger) -> &strongroom_domain::charter::CharterInForce {
+    ledger.state.charter.in_force().unwrap()
 }
 
 /// A log with every event of governance.
-pub(crate) fn governed() -> Book {
-    let mut book = book_with_policy_delay();
-    change(&mut book, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
-    let policy = next_policy(&book);
-    book.put(propose(&book, 2, Subject::PolicyChange(policy))).unwrap();
-    let text = book.statement(proposal_id(2), CAT, Answer::Approve);
+pub(crate) fn governed() -> TestLedger {
+    let mut ledger = book_with_policy_delay();
+    change(&mut ledger, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    let policy = next_policy(&ledger);
+    ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
+    let text = ledger.statement(proposal_id(2), CAT, Answer::Approve);
     let evidence = assertion(3, &text, ORIGIN);
-    book.put(answer_with(2, CAT, point(3), evidence, Answer::Approve)).unwrap();
-    book.approve(proposal_id(2), &[BEN]);
-    book.wait(DELAY_S);
-    book.put(Command::EnactPolicy { proposal: proposal_id(2) }).unwrap();
-    let policy = without_exchange(&book);
-    propose_and_approve(&mut book, 3, Subject::PolicyChange(policy));
-    book.put(Command::VetoProposal { proposal: proposal_id(3), person: OLA }).unwrap();
-    let policy = without_exchange(&book);
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    book.put(people(&book, 4, &PeopleChange::Remove { person: DAN })).unwrap();
-    let text = book.statement(proposal_id(4), CAT, Answer::Decline);
+    ledger.execute(answer_with(2, CAT, point(3), evidence, Answer::Approve)).unwrap();
+    ledger.approve(proposal_id(2), &[BEN]);
+    ledger.wait(DELAY_S);
+    ledger.execute(Command::EnactPolicy { proposal: proposal_id(2) }).unwrap();
+    let policy = without_exchange(&ledger);
+    propose_and_approve(&mut ledger, 3, Subject::PolicyChange(policy));
+    ledger.execute(Command::VetoProposal { proposal: proposal_id(3), person: OLA }).unwrap();
+    let policy = without_exchange(&ledger);
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(people(&ledger, 4, &PeopleChange::Remove { person: DAN })).unwrap();
+    let text = ledger.statement(proposal_id(4), CAT, Answer::Decline);
     let evidence = assertion(3, &text, ORIGIN);
-    book.put(answer_with(4, CAT, point(3), evidence, Answer::Decline)).unwrap();
+    ledger.execute(answer_with(4, CAT, point(3), evidence, Answer::Decline)).unwrap();
     // The golden files have the newest event of each kind. This one is about a person.
-    change(&mut book, 5, PeopleChange::Invite { person: ANN, invitation: Digest([9; 32]) });
-    book
+    change(&mut ledger, 5, PeopleChange::Invite { person: ANN, invitation: Digest([9; 32]) });
+    ledger
 }
 
 #[test]
 fn a_quorum_changes_peoples_rights() {
-    let mut book = Book::with_officers();
-    change(&mut book, 1, PeopleChange::Enrol(person(EVA, &[Role::Approver], &["treasury"])));
-    assert!(!charter_in_force(&book).groups()[&label("treasury")].contains(&EVA), "without a key");
+    let mut ledger = TestLedger::with_officers();
+    change(&mut ledger, 1, PeopleChange::Enrol(person(EVA, &[Role::Approver], &["treasury"])));
+    assert!(
+        !charter_in_force(&ledger).groups()[&label("treasury")].contains(&EVA),
+        "without a key"
+    );
     let key = ApprovalKey::P256 { key: point(5) };
-    change(&mut book, 2, PeopleChange::AddKey { person: EVA, key });
-    assert!(charter_in_force(&book).groups()[&label("treasury")].contains(&EVA));
+    change(&mut ledger, 2, PeopleChange::AddKey { person: EVA, key });
+    assert!(charter_in_force(&ledger).groups()[&label("treasury")].contains(&EVA));
     let roles = BTreeSet::from([Role::Viewer]);
-    change(&mut book, 3, PeopleChange::RemoveKey { person: EVA, key: point(5) });
+    change(&mut ledger, 3, PeopleChange::RemoveKey { person: EVA, key: point(5) });
     let groups = BTreeSet::new();
-    change(&mut book, 4, PeopleChange::ChangeRights { person: EVA, roles: roles.clone(), groups });
-    assert_eq!(charter_in_force(&book).people[&EVA].roles, roles);
-    change(&mut book, 5, PeopleChange::Invite { person: EVA, invitation: Digest([7; 32]) });
-    assert_eq!(charter_in_force(&book).people[&EVA].invitation, Some(Digest([7; 32])));
+    change(
+        &mut ledger,
+        4,
+        PeopleChange::ChangeRights { person: EVA, roles: roles.clone(), groups },
+    );
+    assert_eq!(charter_in_force(&ledger).people[&EVA].roles, roles);
+    change(&mut ledger, 5, PeopleChange::Invite { person: EVA, invitation: Digest([7; 32]) });
+    assert_eq!(charter_in_force(&ledger).people[&EVA].invitation, Some(Digest([7; 32])));
     let machine = machine(&[Role::Initiator]);
-    change(&mut book, 6, PeopleChange::EnrolMachine(machine));
-    assert!(charter_in_force(&book).may(BOT, &[Role::Initiator]).is_ok());
-    change(&mut book, 7, PeopleChange::RemoveMachine { machine: BOT });
-    assert!(charter_in_force(&book).may(BOT, &[Role::Initiator]).is_err());
-    change(&mut book, 8, PeopleChange::Remove { person: EVA });
-    assert!(!charter_in_force(&book).people.contains_key(&EVA));
-    assert_eq!(book.state.proposals[&proposal_id(8)].name(), "fulfilled");
+    change(&mut ledger, 6, PeopleChange::EnrolMachine(machine));
+    assert!(charter_in_force(&ledger).may(BOT, &[Role::Initiator]).is_ok());
+    change(&mut ledger, 7, PeopleChange::RemoveMachine { machine: BOT });
+    assert!(charter_in_force(&ledger).may(BOT, &[Role::Initiator]).is_err());
+    change(&mut ledger, 8, PeopleChange::Remove { person: EVA });
+    assert!(!charter_in_force(&ledger).people.contains_key(&EVA));
+    assert_eq!(ledger.state.proposals[&proposal_id(8)].name(), "fulfilled");
 }
 
 #[test]
 fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
-    let mut book = Book::with_officers();
-    let founded = charter_in_force(&book).witnessing.clone();
-    let signers = charter_in_force(&book).signers.len();
+    let mut ledger = TestLedger::with_officers();
+    let founded = charter_in_force(&ledger).witnessing.clone();
+    let signers = charter_in_force(&ledger).signers.len();
     let mut more = founded.clone();
     let name = "witness.example/three".to_owned();
     let key = public(&witness_key_of(9));
     more.outside.push(OutsideWitness { name, key, ..founded.outside[0].clone() });
-    change(&mut book, 1, PeopleChange::ChangeWitnesses(more.clone()));
-    assert_eq!(charter_in_force(&book).witnesses(), signers + 3);
-    refused(&book, PeopleChange::ChangeWitnesses(more.clone()), Rule::PeopleChange);
+    change(&mut ledger, 1, PeopleChange::ChangeWitnesses(more.clone()));
+    assert_eq!(charter_in_force(&ledger).witnesses(), signers + 3);
+    refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), Rule::PeopleChange);
     // A signer's key would count twice.
     more.outside[0].key = public(&witness_key_of(1));
-    refused(&book, PeopleChange::ChangeWitnesses(more), Rule::CharterInvalid);
+    refused(&ledger, PeopleChange::ChangeWitnesses(more), Rule::CharterInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..founded };
-    change(&mut book, 2, PeopleChange::ChangeWitnesses(signers_only));
-    assert_eq!(charter_in_force(&book).witnesses(), signers);
+    change(&mut ledger, 2, PeopleChange::ChangeWitnesses(signers_only));
+    assert_eq!(charter_in_force(&ledger).witnesses(), signers);
 }
 
 pub(crate) fn new_log_keys() -> PeopleChange {
@@ -216,9 +223,9 @@ pub(crate) fn new_log_keys() -> PeopleChange {
 
 #[test]
 fn new_log_keys_give_the_log_its_next_name() {
-    let mut book = Book::with_officers();
-    change(&mut book, 1, new_log_keys());
-    let verifier = charter_in_force(&book).log_verifier().unwrap();
+    let mut ledger = TestLedger::with_officers();
+    change(&mut ledger, 1, new_log_keys());
+    let verifier = charter_in_force(&ledger).log_verifier().unwrap();
     assert_eq!(verifier.origin().as_str(), format!("strongroom/{LOG}/1"));
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     assert_eq!(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, new_log_keys());
@@ -226,14 +233,14 @@ fn new_log_keys_give_the_log_its_next_name() {
 
 #[test]
 fn both_log_keys_must_be_new_and_valid() {
-    let book = Book::with_officers();
-    let charter = charter_in_force(&book);
+    let ledger = TestLedger::with_officers();
+    let charter = charter_in_force(&ledger);
     let ed25519 = public(&witness_key_of(9));
     let ml_dsa_44 = Bytes(vec![0x77; 1312]);
     let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, rule| {
         let log_key = ed25519.clone();
         let log_key_ml_dsa_44 = ml_dsa_44.clone();
-        refused(&book, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
+        refused(&ledger, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
     };
     refuses(&charter.log_key, &ml_dsa_44, Rule::PeopleChange);
     refuses(&ed25519, &charter.log_key_ml_dsa_44, Rule::PeopleChange);
@@ -262,55 +269,55 @@ fn machine(roles: &[Role]) -> Machine {
 
 #[test]
 fn a_machine_can_request_but_never_approve() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&book, PeopleChange::EnrolMachine(machine(roles)), Rule::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), Rule::CharterInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
         let machine = Machine { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&book, PeopleChange::EnrolMachine(machine), Rule::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine), Rule::CharterInvalid);
     }
-    change(&mut book, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
-    refused(&book, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), Rule::PeopleChange);
+    change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
+    refused(&ledger, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), Rule::PeopleChange);
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
-        book.request(1, LTC_WALLET, 1_000)
+        ledger.request(1, LTC_WALLET, 1_000)
     else {
         unreachable!()
     };
     let request = Command::RequestTransfer { intent, proposal, maker: BOT, expires_at };
-    book.put(request).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(request).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
 }
 
 #[test]
 fn the_last_administrator_cannot_leave() {
-    let mut book = Book::with_officers();
-    refused(&book, PeopleChange::Remove { person: ADA }, Rule::LastAdministrator);
+    let mut ledger = TestLedger::with_officers();
+    refused(&ledger, PeopleChange::Remove { person: ADA }, Rule::LastAdministrator);
     let person = ADA;
     let roles = [Role::Viewer].into();
     let groups = BTreeSet::new();
     let demote = PeopleChange::ChangeRights { person, roles, groups };
-    refused(&book, demote.clone(), Rule::LastAdministrator);
+    refused(&ledger, demote.clone(), Rule::LastAdministrator);
     let second = Person { roles: [Role::Administrator].into(), ..self::person(EVA, &[], &[]) };
-    change(&mut book, 1, PeopleChange::Enrol(second));
-    change(&mut book, 2, demote);
+    change(&mut ledger, 1, PeopleChange::Enrol(second));
+    change(&mut ledger, 2, demote);
 }
 
 #[test]
 fn an_administrator_has_no_say_over_funds() {
-    let book = Book::with_officers();
+    let ledger = TestLedger::with_officers();
     for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
         let both = person(EVA, &[Role::Administrator, role], &[]);
-        refused(&book, PeopleChange::Enrol(both), Rule::RoleSeparation);
+        refused(&ledger, PeopleChange::Enrol(both), Rule::RoleSeparation);
     }
     let watching = person(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
-    let mut book = book;
-    change(&mut book, 1, PeopleChange::Enrol(watching));
+    let mut ledger = ledger;
+    change(&mut ledger, 1, PeopleChange::Enrol(watching));
 }
 
 #[test]
 fn a_change_that_makes_a_quorum_impossible_is_refused() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let three = vec![Requirement { approvals: 3, group: label("treasury") }];
     let change_quorum = |policy: &[Requirement]| {
         let governance = charter_with_officers().governance;
@@ -318,128 +325,129 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // If Ann makes the request, only three are left.
-    refused(&book, change_quorum(&four), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&four), Rule::QuorumUnmeetable);
     let strangers = [Requirement { approvals: 2, group: label("nobody") }];
-    refused(&book, change_quorum(&strangers), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&strangers), Rule::QuorumUnmeetable);
     let single = [Requirement { approvals: 1, group: label("treasury") }];
-    refused(&book, change_quorum(&single), Rule::QuorumUnmeetable);
-    refused(&book, change_quorum(&[]), Rule::QuorumUnmeetable);
-    change(&mut book, 1, change_quorum(&three));
+    refused(&ledger, change_quorum(&single), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&[]), Rule::QuorumUnmeetable);
+    change(&mut ledger, 1, change_quorum(&three));
     for person in [BEN, CAT, DAN] {
-        refused(&book, PeopleChange::Remove { person }, Rule::QuorumUnmeetable);
+        refused(&ledger, PeopleChange::Remove { person }, Rule::QuorumUnmeetable);
         let key = public(&key_of(person.0));
-        refused(&book, PeopleChange::RemoveKey { person, key }, Rule::QuorumUnmeetable);
+        refused(&ledger, PeopleChange::RemoveKey { person, key }, Rule::QuorumUnmeetable);
     }
 }
 
 #[test]
 fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
-    let book = Book::with_officers();
+    let ledger = TestLedger::with_officers();
     let wrong = Rule::ApprovalKeyInvalid;
     let add = |person, key| PeopleChange::AddKey { person, key };
     let theirs = ApprovalKey::Ed25519 { key: public(&key_of(BEN.0)) };
-    refused(&book, add(CAT, theirs), wrong);
+    refused(&ledger, add(CAT, theirs), wrong);
     refused(
-        &book,
+        &ledger,
         add(CAT, ApprovalKey::P256 { key: Bytes([vec![2], vec![0xff; 32]].concat()) }),
         wrong,
     );
-    refused(&book, add(OLA, passkey(1)), Rule::CharterInvalid);
-    refused(&book, add(EVA, passkey(1)), Rule::PeopleChange);
-    refused(&book, PeopleChange::RemoveKey { person: CAT, key: point(1) }, Rule::PeopleChange);
+    refused(&ledger, add(OLA, passkey(1)), Rule::CharterInvalid);
+    refused(&ledger, add(EVA, passkey(1)), Rule::PeopleChange);
+    refused(&ledger, PeopleChange::RemoveKey { person: CAT, key: point(1) }, Rule::PeopleChange);
     let mut grouped = person(EVA, &[Role::Viewer], &["treasury"]);
-    refused(&book, PeopleChange::Enrol(grouped.clone()), Rule::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(grouped.clone()), Rule::CharterInvalid);
     grouped.roles.clear();
-    refused(&book, PeopleChange::Enrol(grouped), Rule::CharterInvalid);
-    refused(&book, PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])), Rule::PeopleChange);
-    refused(&book, PeopleChange::Remove { person: EVA }, Rule::PeopleChange);
+    refused(&ledger, PeopleChange::Enrol(grouped), Rule::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])), Rule::PeopleChange);
+    refused(&ledger, PeopleChange::Remove { person: EVA }, Rule::PeopleChange);
 }
 
 #[test]
 fn people_without_the_right_to_propose_are_refused() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let subject = Subject::People(PeopleChange::Remove { person: DAN });
     for (maker, ok) in [(COM, false), (AUDITOR, false), (EVA, false), (OLA, true), (ADA, true)] {
         let proposal = proposal_id(u128::from(maker.0.as_bytes()[15]));
-        let expires_at = book.in_an_hour();
+        let expires_at = ledger.in_an_hour();
         let command = Command::Propose { proposal, subject: subject.clone(), maker, expires_at };
         if ok {
-            book.put(command).unwrap();
+            ledger.execute(command).unwrap();
         } else {
-            book.refused(command, Rule::RoleMissing);
+            ledger.refused(command, Rule::RoleMissing);
         }
     }
 }
 
 #[test]
 fn passkeys_and_tokens_can_approve_too() {
-    let mut book = Book::with_officers();
-    change(&mut book, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    let mut ledger = TestLedger::with_officers();
+    change(&mut ledger, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
     let token = ApprovalKey::P256 { key: point(4) };
-    change(&mut book, 2, PeopleChange::AddKey { person: DAN, key: token });
-    book.put(people(&book, 3, &PeopleChange::Remove { person: COM })).unwrap();
+    change(&mut ledger, 2, PeopleChange::AddKey { person: DAN, key: token });
+    ledger.execute(people(&ledger, 3, &PeopleChange::Remove { person: COM })).unwrap();
     let yes = Answer::Approve;
-    let text = book.statement(proposal_id(3), CAT, yes);
+    let text = ledger.statement(proposal_id(3), CAT, yes);
     let wrong = Rule::ApprovalSignature;
-    let others = book.statement(proposal_id(3), DAN, yes);
-    book.refused(answer_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
+    let others = ledger.statement(proposal_id(3), DAN, yes);
+    ledger.refused(answer_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
     let phished = assertion(3, &text, "https://custody.example.evil.test");
-    book.refused(answer_with(3, CAT, point(3), phished, yes), wrong);
-    book.refused(answer_with(3, CAT, point(3), assertion(4, &text, ORIGIN), yes), wrong);
+    ledger.refused(answer_with(3, CAT, point(3), phished, yes), wrong);
+    ledger.refused(answer_with(3, CAT, point(3), assertion(4, &text, ORIGIN), yes), wrong);
     let unknown = assertion(4, &text, ORIGIN);
-    book.refused(answer_with(3, CAT, point(4), unknown, yes), Rule::ApprovalKeyUnknown);
-    let done = book.put(answer_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
+    ledger.refused(answer_with(3, CAT, point(4), unknown, yes), Rule::ApprovalKeyUnknown);
+    let done =
+        ledger.execute(answer_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
     assert!(matches!(&done[0], Event::Proposal(ProposalEvent::Approved(_))), "{done:?}");
-    let text = book.statement(proposal_id(3), DAN, yes);
+    let text = ledger.statement(proposal_id(3), DAN, yes);
     let signature: Signature = secret(4).sign(text.as_bytes());
     let evidence = Evidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
-    book.put(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
-    assert!(!charter_in_force(&book).people.contains_key(&COM));
+    ledger.execute(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
+    assert!(!charter_in_force(&ledger).people.contains_key(&COM));
 }
 
 #[test]
 fn people_who_leave_do_not_count_any_more() {
-    let mut book = Book::with_officers();
-    let request = book.request(1, LTC_WALLET, 1_000);
-    book.put(request).unwrap();
-    book.approve(transfer_proposal(1), &[DAN]);
-    change(&mut book, 1, PeopleChange::Remove { person: DAN });
-    book.approve(transfer_proposal(1), &[CAT]);
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "open", "Dan is gone");
-    book.approve(transfer_proposal(1), &[BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    change(&mut book, 2, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    let mut ledger = TestLedger::with_officers();
+    let request = ledger.request(1, LTC_WALLET, 1_000);
+    ledger.execute(request).unwrap();
+    ledger.approve(transfer_proposal(1), &[DAN]);
+    change(&mut ledger, 1, PeopleChange::Remove { person: DAN });
+    ledger.approve(transfer_proposal(1), &[CAT]);
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan is gone");
+    ledger.approve(transfer_proposal(1), &[BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    change(&mut ledger, 2, PeopleChange::AddKey { person: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(&mut book, 3, PeopleChange::RemoveKey { person: CAT, key });
-    let refusal = book.authorised(1, 1).unwrap_err();
+    change(&mut ledger, 3, PeopleChange::RemoveKey { person: CAT, key });
+    let refusal = ledger.authorised(1, 1).unwrap_err();
     assert_eq!(refusal.rule, Rule::SignerQuorum, "with a key that is Cat's no more: {refusal}");
 }
 
 /// Replaces Cat's key.
-fn replace_key(book: &mut Book, n: u128) {
-    change(book, n, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+fn replace_key(ledger: &mut TestLedger, n: u128) {
+    change(ledger, n, PeopleChange::AddKey { person: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(book, n + 1, PeopleChange::RemoveKey { person: CAT, key });
+    change(ledger, n + 1, PeopleChange::RemoveKey { person: CAT, key });
 }
 
 /// The answer is signed with the new key.
 #[test]
 fn an_approver_answers_again_after_their_key_was_replaced() {
     for before in [Answer::Approve, Answer::Decline] {
-        let mut book = Book::with_officers();
-        book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-        let can_answer = |book: &Book, who| {
-            let refused = can_answer(&book.state, transfer_proposal(1), who, book.now).err();
+        let mut ledger = TestLedger::with_officers();
+        ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+        let can_answer = |ledger: &TestLedger, who| {
+            let refused = can_answer(&ledger.state, transfer_proposal(1), who, ledger.now).err();
             refused.map(|refusal| refusal.rule)
         };
-        assert_eq!(can_answer(&book, CAT), None);
-        book.put(book.answer(transfer_proposal(1), CAT, before)).unwrap();
-        assert_eq!(can_answer(&book, CAT), Some(Rule::AlreadyAnswered));
-        replace_key(&mut book, 1);
-        assert_eq!(can_answer(&book, CAT), None, "the old answer doesn't count");
-        assert_eq!(can_answer(&book, MAKER), Some(Rule::MakerChecker));
-        let text = book.statement(transfer_proposal(1), CAT, Answer::Approve);
+        assert_eq!(can_answer(&ledger, CAT), None);
+        ledger.execute(ledger.answer(transfer_proposal(1), CAT, before)).unwrap();
+        assert_eq!(can_answer(&ledger, CAT), Some(Rule::AlreadyAnswered));
+        replace_key(&mut ledger, 1);
+        assert_eq!(can_answer(&ledger, CAT), None, "the old answer doesn't count");
+        assert_eq!(can_answer(&ledger, MAKER), Some(Rule::MakerChecker));
+        let text = ledger.statement(transfer_proposal(1), CAT, Answer::Approve);
         let again = Command::AnswerProposal {
             proposal: transfer_proposal(1),
             answer: Answer::Approve,
@@ -447,132 +455,132 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
             key: point(3),
             evidence: assertion(3, &text, ORIGIN),
         };
-        book.put(again.clone()).unwrap();
-        book.refused(again, Rule::AlreadyAnswered);
-        book.approve(transfer_proposal(1), &[BEN]);
-        book.put(book.attempt(1, 1)).unwrap();
-        assert_eq!(book.authorised(1, 1), Ok(()));
+        ledger.execute(again.clone()).unwrap();
+        ledger.refused(again, Rule::AlreadyAnswered);
+        ledger.approve(transfer_proposal(1), &[BEN]);
+        ledger.execute(ledger.attempt(1, 1)).unwrap();
+        assert_eq!(ledger.authorised(1, 1), Ok(()));
     }
 }
 
 /// Signers demand the present group, besides the people who were asked first.
 #[test]
 fn people_who_left_the_group_do_not_complete_a_payments_quorum() {
-    let mut book = Book::with_officers();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let roles = [Role::Approver].into();
     let groups = [label("elsewhere")].into();
-    change(&mut book, 1, PeopleChange::ChangeRights { person: DAN, roles, groups });
-    book.approve(transfer_proposal(1), &[DAN, BEN]);
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "open");
-    book.approve(transfer_proposal(1), &[CAT]);
-    book.put(book.attempt(1, 1)).unwrap();
-    assert_eq!(book.authorised(1, 1), Ok(()));
+    change(&mut ledger, 1, PeopleChange::ChangeRights { person: DAN, roles, groups });
+    ledger.approve(transfer_proposal(1), &[DAN, BEN]);
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open");
+    ledger.approve(transfer_proposal(1), &[CAT]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
 }
 
 #[test]
 fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let expire = || Command::ExpireProposal { proposal: transfer_proposal(1) };
     // Two people can still approve it, and one of them leaves.
-    let mut open = Book::with_officers();
-    open.put(open.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut open = TestLedger::with_officers();
+    open.execute(open.request(1, LTC_WALLET, 1_000)).unwrap();
     for who in [BEN, CAT] {
-        open.put(open.answer(transfer_proposal(1), who, Answer::Decline)).unwrap();
+        open.execute(open.answer(transfer_proposal(1), who, Answer::Decline)).unwrap();
     }
     // It waits for its time lock, and one of the two who approved it leaves.
-    let mut approved = Book::with_officers();
-    approved.put(approved.request(1, LTC_WALLET, WAITS_ABOVE + 1)).unwrap();
+    let mut approved = TestLedger::with_officers();
+    approved.execute(approved.request(1, LTC_WALLET, WAITS_ABOVE + 1)).unwrap();
     approved.approve(transfer_proposal(1), &[CAT, DAN]);
-    for mut book in [open, approved] {
-        book.refused(expire(), Rule::ProposalExpiry);
-        change(&mut book, 1, PeopleChange::Remove { person: DAN });
-        book.put(expire()).unwrap();
-        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
-        assert_eq!(book.state.transfers[&transfer(1)].name(), "expired");
-        assert!(book.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
+    for mut ledger in [open, approved] {
+        ledger.refused(expire(), Rule::ProposalExpiry);
+        change(&mut ledger, 1, PeopleChange::Remove { person: DAN });
+        ledger.execute(expire()).unwrap();
+        assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
+        assert_eq!(ledger.state.transfers[&transfer(1)].name(), "expired");
+        assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
     }
 }
 
 #[test]
 fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
-    let mut book = book_with_policy_delay();
+    let mut ledger = book_with_policy_delay();
     let enact = Command::EnactPolicy { proposal: proposal_id(1) };
-    book.put(propose(&book, 1, Subject::PolicyChange(without_exchange(&book)))).unwrap();
-    book.refused(enact.clone(), Rule::PolicyDelay);
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    book.refused(enact.clone(), Rule::PolicyDelay);
-    book.wait(DELAY_S - 1);
-    book.refused(enact.clone(), Rule::PolicyDelay);
-    let mut vetoed = book.clone();
+    ledger.execute(propose(&ledger, 1, Subject::PolicyChange(without_exchange(&ledger)))).unwrap();
+    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    ledger.wait(DELAY_S - 1);
+    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    let mut vetoed = ledger.clone();
     let veto = |officer| Command::VetoProposal { proposal: proposal_id(1), person: officer };
     vetoed.refused(veto(ANN), Rule::RoleMissing);
-    vetoed.put(veto(OLA)).unwrap();
+    vetoed.execute(veto(OLA)).unwrap();
     vetoed.wait(DELAY_S);
     vetoed.refused(enact.clone(), Rule::ProposalNotOpen);
     assert_eq!(vetoed.state.proposals[&proposal_id(1)].name(), "vetoed");
-    book.wait(1);
-    book.put(enact.clone()).unwrap();
-    assert_eq!(charter_in_force(&book).policy.version, 2);
-    assert!(charter_in_force(&book).policy.destinations.is_empty());
-    book.refused(enact, Rule::ProposalNotOpen);
-    book.refused(veto(OLA), Rule::ProposalNotOpen);
+    ledger.wait(1);
+    ledger.execute(enact.clone()).unwrap();
+    assert_eq!(charter_in_force(&ledger).policy.version, 2);
+    assert!(charter_in_force(&ledger).policy.destinations.is_empty());
+    ledger.refused(enact, Rule::ProposalNotOpen);
+    ledger.refused(veto(OLA), Rule::ProposalNotOpen);
 }
 
 /// The delay is added to the time that people had.
 #[test]
 fn an_approved_policy_does_not_expire_while_it_waits() {
-    let mut book = book_with_policy_delay();
-    let subject = Subject::PolicyChange(without_exchange(&book));
+    let mut ledger = book_with_policy_delay();
+    let subject = Subject::PolicyChange(without_exchange(&ledger));
     let proposal = proposal_id(1);
     let maker = MAKER;
-    let expires_at = book.now.plus_seconds(60);
-    book.put(Command::Propose { proposal, subject, maker, expires_at }).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
-    book.wait(60);
-    book.refused(Command::ExpireProposal { proposal }, Rule::ProposalExpiry);
-    book.wait(DELAY_S - 60);
-    book.put(Command::EnactPolicy { proposal }).unwrap();
+    let expires_at = ledger.now.plus_seconds(60);
+    ledger.execute(Command::Propose { proposal, subject, maker, expires_at }).unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
+    ledger.wait(60);
+    ledger.refused(Command::ExpireProposal { proposal }, Rule::ProposalExpiry);
+    ledger.wait(DELAY_S - 60);
+    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
 }
 
 #[test]
 fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
-    let mut book = book_with_policy_delay();
-    let policy = next_policy(&book);
-    propose_and_approve(&mut book, 1, Subject::PolicyChange(policy));
-    book.put(propose(&book, 2, Subject::PolicyChange(next_policy(&book)))).unwrap();
-    let policy = without_exchange(&book);
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    let late = book.answer(proposal_id(2), ANN, Answer::Approve);
-    book.refused(late, Rule::PolicyInvalid);
-    book.wait(DELAY_S);
-    book.put(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
-    assert!(charter_in_force(&book).policy.destinations.is_empty());
+    let mut ledger = book_with_policy_delay();
+    let policy = next_policy(&ledger);
+    propose_and_approve(&mut ledger, 1, Subject::PolicyChange(policy));
+    ledger.execute(propose(&ledger, 2, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
+    let policy = without_exchange(&ledger);
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    let late = ledger.answer(proposal_id(2), ANN, Answer::Approve);
+    ledger.refused(late, Rule::PolicyInvalid);
+    ledger.wait(DELAY_S);
+    ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
+    assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
+    assert!(charter_in_force(&ledger).policy.destinations.is_empty());
 }
 
 #[test]
 fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
-    let mut book = book_with_policy_delay();
-    book.put(propose(&book, 1, Subject::PolicyChange(next_policy(&book)))).unwrap();
-    book.approve(proposal_id(1), &[CAT, DAN]);
-    change(&mut book, 2, PeopleChange::Remove { person: DAN });
-    book.wait(DELAY_S);
-    book.put(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
-    assert_eq!(charter_in_force(&book).policy.version, 1);
+    let mut ledger = book_with_policy_delay();
+    ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
+    ledger.approve(proposal_id(1), &[CAT, DAN]);
+    change(&mut ledger, 2, PeopleChange::Remove { person: DAN });
+    ledger.wait(DELAY_S);
+    ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
+    assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
+    assert_eq!(charter_in_force(&ledger).policy.version, 1);
 }
 
 #[test]
 fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
-    let mut book = Book::with_officers();
-    let policy = without_exchange(&book);
+    let mut ledger = TestLedger::with_officers();
+    let policy = without_exchange(&ledger);
     let tighten = |officer| Command::TightenPolicy { policy: policy.clone(), person: officer };
-    book.refused(tighten(ANN), Rule::RoleMissing);
-    book.put(tighten(OLA)).unwrap();
-    assert_eq!(charter_in_force(&book).policy.version, 2);
-    let mut looser = next_policy(&book);
+    ledger.refused(tighten(ANN), Rule::RoleMissing);
+    ledger.execute(tighten(OLA)).unwrap();
+    assert_eq!(charter_in_force(&ledger).policy.version, 2);
+    let mut looser = next_policy(&ledger);
     looser.destinations = founding_policy().destinations;
-    book.refused(Command::TightenPolicy { policy: looser, person: OLA }, Rule::PolicyTightens);
+    ledger.refused(Command::TightenPolicy { policy: looser, person: OLA }, Rule::PolicyTightens);
 }
 
 fn founding_policy() -> Policy {
@@ -581,71 +589,71 @@ fn founding_policy() -> Policy {
 
 #[test]
 fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
-    let mut book = Book::with_officers();
-    let mut policy = next_policy(&book);
+    let mut ledger = TestLedger::with_officers();
+    let mut policy = next_policy(&ledger);
     let require = vec![Requirement { approvals: 3, group: label("treasury") }];
     let id = label("three-agree");
     let scope = Scope::default();
     policy.rules.push(PolicyRule { id, scope, demand: Approvals { require }.into() });
-    let command = propose(&book, 1, Subject::PolicyChange(policy.clone()));
-    book.refused(command, Rule::GovernanceTooWeak);
+    let command = propose(&ledger, 1, Subject::PolicyChange(policy.clone()));
+    ledger.refused(command, Rule::GovernanceTooWeak);
     let mut strict = charter_with_officers().governance;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
-    change(&mut book, 2, PeopleChange::ChangeGovernance(strict));
-    book.put(propose(&book, 3, Subject::PolicyChange(policy))).unwrap();
-    book.approve(proposal_id(3), &[ANN, BEN]);
-    book.refused(Command::EnactPolicy { proposal: proposal_id(3) }, Rule::PolicyDelay);
-    book.approve(proposal_id(3), &[CAT]);
-    book.put(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
+    change(&mut ledger, 2, PeopleChange::ChangeGovernance(strict));
+    ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
+    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, Rule::PolicyDelay);
+    ledger.approve(proposal_id(3), &[CAT]);
+    ledger.execute(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
 }
 
 /// A server claims that enough people have approved, or that an officer decided.
 #[test]
 fn changes_without_a_quorum_are_refused() {
-    let mut book = book_with_policy_delay();
+    let mut ledger = book_with_policy_delay();
     let proposal = proposal_id(1);
-    book.put(propose(&book, 1, Subject::PolicyChange(next_policy(&book)))).unwrap();
-    book.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
+    ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
+    ledger.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
     for person in [ANN, EVA] {
-        let policy = without_exchange(&book);
-        book.refused(Command::TightenPolicy { policy, person }, Rule::RoleMissing);
+        let policy = without_exchange(&ledger);
+        ledger.refused(Command::TightenPolicy { policy, person }, Rule::RoleMissing);
     }
-    book.approve(proposal, &[ANN, BEN]);
+    ledger.approve(proposal, &[ANN, BEN]);
     // It is too early.
-    book.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
-    book.refused(Command::VetoProposal { proposal, person: ANN }, Rule::RoleMissing);
-    book.put(Command::VetoProposal { proposal, person: OLA }).unwrap();
+    ledger.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
+    ledger.refused(Command::VetoProposal { proposal, person: ANN }, Rule::RoleMissing);
+    ledger.execute(Command::VetoProposal { proposal, person: OLA }).unwrap();
 }
 
 #[test]
 fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
-    let mut book = book_with_policy_delay();
+    let mut ledger = book_with_policy_delay();
     let proposal = proposal_id(1);
-    let expires_at = book.now.plus_seconds(86_400 * 365);
-    let subject = Subject::PolicyChange(next_policy(&book));
+    let expires_at = ledger.now.plus_seconds(86_400 * 365);
+    let subject = Subject::PolicyChange(next_policy(&ledger));
     let longer = Command::Propose { proposal, subject: subject.clone(), maker: MAKER, expires_at };
-    book.refused(longer, Rule::ProposalExpiry);
-    let expires_at = book.in_an_hour();
+    ledger.refused(longer, Rule::ProposalExpiry);
+    let expires_at = ledger.in_an_hour();
     let strange =
         Command::Propose { proposal, subject: subject.clone(), maker: AUDITOR, expires_at };
-    book.refused(strange, Rule::RoleMissing);
-    book.put(propose(&book, 1, subject)).unwrap();
+    ledger.refused(strange, Rule::RoleMissing);
+    ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.
-    let text = book.statement(proposal_id(1), CAT, Answer::Approve);
+    let text = ledger.statement(proposal_id(1), CAT, Answer::Approve);
     let others = Evidence::Signature { signature: sign(&key_of(DAN.0), &text) };
     let answer = answer_with(1, CAT, public(&key_of(CAT.0)), others, Answer::Approve);
-    book.refused(answer, Rule::ApprovalSignature);
+    ledger.refused(answer, Rule::ApprovalSignature);
     let answer = answer_with(1, CAT, point(3), assertion(3, &text, ORIGIN), Answer::Approve);
-    book.refused(answer, Rule::ApprovalKeyUnknown);
+    ledger.refused(answer, Rule::ApprovalKeyUnknown);
 }
 
 /// People approve exactly what they read.
 #[test]
 fn a_payment_is_bound_to_its_statement() {
-    let mut book = Book::with_officers();
-    let request = book.request(1, LTC_WALLET, 1_000);
-    book.put(request).unwrap();
-    let text = book.statement(transfer_proposal(1), ANN, Answer::Approve);
+    let mut ledger = TestLedger::with_officers();
+    let request = ledger.request(1, LTC_WALLET, 1_000);
+    ledger.execute(request).unwrap();
+    let text = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
     for (was, is) in [
         ("0.00001000", "0.00002000"),
         ("two-agree", "one-agrees"),
@@ -659,27 +667,27 @@ fn a_payment_is_bound_to_its_statement() {
         let approver = ANN;
         let key = public(&key);
         let forged = Command::AnswerProposal { proposal, answer, approver, key, evidence };
-        book.refused(forged, Rule::ApprovalSignature);
+        ledger.refused(forged, Rule::ApprovalSignature);
     }
     assert_eq!(
-        book.state.transfers[&transfer(1)].request().unwrap().intent.amount,
+        ledger.state.transfers[&transfer(1)].request().unwrap().intent.amount,
         Amount::new(1_000)
     );
 }
 
 #[test]
 fn an_edition_is_never_taken_back() {
-    let book = Book::with_officers();
-    refused(&book, PeopleChange::ChangeEdition { edition: 0 }, Rule::Edition);
-    refused(&book, PeopleChange::ChangeEdition { edition: 1 }, Rule::Edition);
+    let ledger = TestLedger::with_officers();
+    refused(&ledger, PeopleChange::ChangeEdition { edition: 0 }, Rule::Edition);
+    refused(&ledger, PeopleChange::ChangeEdition { edition: 1 }, Rule::Edition);
 }
 
 /// So a release that doesn't know the edition can be installed again while people decide about it.
 #[test]
 fn an_unknown_edition_can_be_proposed_but_not_begun() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
-    book.put(people(&book, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
-    book.approve(proposal_id(1), &[ANN]);
-    book.refused(book.answer(proposal_id(1), BEN, Answer::Approve), Rule::Edition);
+    ledger.execute(people(&ledger, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
+    ledger.approve(proposal_id(1), &[ANN]);
+    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), Rule::Edition);
 }

@@ -2,7 +2,7 @@
 //! malicious one could send its signers millions. SECURITY.md says what they cost.
 
 use crate::{
-    book::*, commands::*, forgetting::pay, governance::proposal_id, institution::*, names::*,
+    commands::*, forgetting::pay, governance::proposal_id, institution::*, ledger::*, names::*,
     orders, policy, signer_programs::reach,
 };
 use strongroom_domain::{
@@ -20,7 +20,7 @@ use uuid::Uuid;
 const MANY: u32 = 1_500;
 
 /// The name, the most bytes of JSON that may stay of each, and the commands that write it.
-type Kind = (&'static str, usize, fn(&Book, u32) -> Vec<Command>);
+type Kind = (&'static str, usize, fn(&TestLedger, u32) -> Vec<Command>);
 
 const KINDS: [Kind; 8] = [
     ("an account", 250, |_, n| {
@@ -38,26 +38,26 @@ const KINDS: [Kind; 8] = [
         let seen = DepositSeen { place, ..seen(LTC_WALLET, 1, 1).1 };
         vec![Command::SeeDeposit { deposit, seen }]
     }),
-    ("a payment that the policy refuses", 150, |book, n| {
-        vec![request_transfer(book, id(2, n), id(3, n), "rltc1qstranger")]
+    ("a payment that the policy refuses", 150, |ledger, n| {
+        vec![request_transfer(ledger, id(2, n), id(3, n), "rltc1qstranger")]
     }),
-    ("a payment that is taken back", 250, |book, n| {
+    ("a payment that is taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(5, n));
-        let request = request_transfer(book, id(4, n), proposal.0, "rltc1qexchange");
+        let request = request_transfer(ledger, id(4, n), proposal.0, "rltc1qexchange");
         vec![request, Command::CancelProposal { proposal, person: MAKER }]
     }),
-    ("a key that is asked for and taken back", 250, |book, n| {
+    ("a key that is asked for and taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(7, n));
         let plan = CeremonyPlan { key: KeyId(id(6, n)), ..frost_plan() };
         let cosigners = Vec::new();
-        let expires_at = book.in_an_hour();
+        let expires_at = ledger.in_an_hour();
         let ask = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
         vec![ask, Command::CancelProposal { proposal, person: MAKER }]
     }),
-    ("a signer that comes and goes", 0, |book, _| {
+    ("a signer that comes and goes", 0, |ledger, _| {
         let signer = signer(1);
         let reason = "x".repeat(500);
-        vec![reach(book, 1), Command::LoseSigner { signer, reason }]
+        vec![reach(ledger, 1), Command::LoseSigner { signer, reason }]
     }),
     ("a freeze", 750, |_, n| {
         let address = address(&format!("rltc1qmore{n}"));
@@ -71,12 +71,12 @@ fn id(kind: u128, n: u32) -> Uuid {
     Uuid::from_u128((kind << 64) + u128::from(n))
 }
 
-fn request_transfer(book: &Book, transfer: Uuid, proposal: Uuid, to: &str) -> Command {
+fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &str) -> Command {
     let transfer = TransferId(transfer);
     let destination = address(to);
     let intent = Intent { transfer, destination, ..intent(1, LTC_WALLET, 1_000) };
     let proposal = ProposalId(proposal);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
 }
 
@@ -84,34 +84,34 @@ fn request_transfer(book: &Book, transfer: Uuid, proposal: Uuid, to: &str) -> Co
 fn readers_keep_little_of_what_a_server_can_write_alone() {
     // A map keeps so much of closed payments and proposals, besides the id.
     assert!(size_of::<Transfer>() <= 16 && size_of::<Proposal>() <= 16);
-    let mut book = Book::with_officers();
-    let kept = |book: &Book| serde_json::to_vec(&book.state).unwrap().len();
+    let mut ledger = TestLedger::with_officers();
+    let kept = |ledger: &TestLedger| serde_json::to_vec(&ledger.state).unwrap().len();
     for (what, most, write) in KINDS {
-        let before = kept(&book);
+        let before = kept(&ledger);
         for n in 0..MANY {
-            for command in write(&book, n) {
-                book.write(command).unwrap();
+            for command in write(&ledger, n) {
+                ledger.write(command).unwrap();
             }
         }
-        let each = (kept(&book) - before) / usize::try_from(MANY).unwrap();
+        let each = (kept(&ledger) - before) / usize::try_from(MANY).unwrap();
         assert!(each <= most, "{each} bytes stay of {what}");
     }
-    let events: usize = book.history.iter().map(|recorded| recorded.events.len()).sum();
+    let events: usize = ledger.history.iter().map(|recorded| recorded.events.len()).sum();
     assert!(events > 20_000, "{events} events");
 }
 
 /// Approvers must be told whether an address was ever paid, so 8 bytes of its hash stay. In JSON they take 21.
 #[test]
 fn a_few_bytes_stay_of_a_payout_to_a_new_address() {
-    let mut book = orders::paying_anybody();
+    let mut ledger = orders::paying_anybody();
     // A payout every 12 hours. After 100 days, the sums for limits over time are complete.
     let mut sizes = Vec::new();
     for n in 1..=1_000 {
-        book.wait(43_200);
-        let payout = orders::to_new_address(&book, n);
-        pay(&mut book, payout);
+        ledger.wait(43_200);
+        let payout = orders::to_new_address(&ledger, n);
+        pay(&mut ledger, payout);
         if n == 200 || n == 1_000 {
-            sizes.push(serde_json::to_vec(&book.state).unwrap().len());
+            sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
         }
     }
     let each = (sizes[1] - sizes[0]) / 800;
@@ -120,53 +120,55 @@ fn a_few_bytes_stay_of_a_payout_to_a_new_address() {
 
 #[test]
 fn a_client_has_at_most_10_000_accounts() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let open = |n, client| {
         let account = AccountId(id(1, n));
         Command::OpenAccount { account, client, asset: LTC, person: MAKER }
     };
     let mut last = 0;
-    while book.state.account_holders[&CLIENT] < 10_000 {
+    while ledger.state.account_holders[&CLIENT] < 10_000 {
         last += 1;
-        book.write(open(last, CLIENT)).unwrap();
+        ledger.write(open(last, CLIENT)).unwrap();
     }
-    book.refused(open(last + 1, CLIENT), Rule::CountLimit);
-    book.write(open(last + 1, ClientId(id(10, 1)))).unwrap();
+    ledger.refused(open(last + 1, CLIENT), Rule::CountLimit);
+    ledger.write(open(last + 1, ClientId(id(10, 1)))).unwrap();
 }
 
 #[test]
 fn at_most_10_000_payments_of_a_client_wait_for_approval() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let waiting = (1..=10_000).map(|n| (CLIENT, TransferId(id(8, n))));
-    book.state.waiting_transfers.extend(waiting);
-    let ask = request_transfer(&book, id(4, 1), id(5, 1), "rltc1qexchange");
-    book.refused(ask.clone(), Rule::CountLimit);
-    book.state.waiting_transfers.pop_last();
-    book.write(ask).unwrap();
+    ledger.state.waiting_transfers.extend(waiting);
+    let ask = request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange");
+    ledger.refused(ask.clone(), Rule::CountLimit);
+    ledger.state.waiting_transfers.pop_last();
+    ledger.write(ask).unwrap();
 }
 
 /// Each can have a MiB.
 #[test]
 fn a_person_has_at_most_10_open_proposals_for_a_policy() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for n in 1..=10 {
-        book.put(policy::propose(&book, proposal_id(n), |_| {})).unwrap();
+        ledger.execute(policy::propose(&ledger, proposal_id(n), |_| {})).unwrap();
     }
-    book.refused(policy::propose(&book, proposal_id(11), |_| {}), Rule::CountLimit);
+    ledger.refused(policy::propose(&ledger, proposal_id(11), |_| {}), Rule::CountLimit);
 }
 
 #[test]
 fn a_person_has_at_most_1_000_open_proposals_about_other_things() {
-    let mut book = Book::with_officers();
-    let ask = |book: &Book, n| {
+    let mut ledger = TestLedger::with_officers();
+    let ask = |ledger: &TestLedger, n| {
         let (_, _, write) = KINDS[5];
-        write(book, n).swap_remove(0)
+        write(ledger, n).swap_remove(0)
     };
     for n in 1..=1_000 {
-        book.write(ask(&book, n)).unwrap();
+        ledger.write(ask(&ledger, n)).unwrap();
     }
-    book.refused(ask(&book, 1_001), Rule::CountLimit);
-    book.write(request_transfer(&book, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
-    book.write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: MAKER }).unwrap();
-    book.write(ask(&book, 1_001)).unwrap();
+    ledger.refused(ask(&ledger, 1_001), Rule::CountLimit);
+    ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
+    ledger
+        .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: MAKER })
+        .unwrap();
+    ledger.write(ask(&ledger, 1_001)).unwrap();
 }

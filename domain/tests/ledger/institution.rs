@@ -1,7 +1,7 @@
 //! A larger institution, which also has an officer and somebody of compliance. Its policy has time
 //! locks, cooling-off and prices.
 
-use crate::{book::Book, commands::block, names::*};
+use crate::{commands::block, ledger::TestLedger, names::*};
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
     AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, PersonId, ProposalId, Timestamp,
@@ -78,13 +78,13 @@ pub(crate) fn charter_with_officers() -> CharterText {
     }
 }
 
-impl Book {
+impl TestLedger {
     /// The larger institution, with wallets, accounts and money.
     pub(crate) fn with_officers() -> Self {
-        let mut book = Self::empty();
+        let mut ledger = Self::empty();
         let founded = founded(charter_with_officers(), &[ANN, BEN, CAT, DAN]);
-        book.put(Command::Found(founded)).unwrap();
-        book.create_wallets().fund()
+        ledger.execute(Command::Found(founded)).unwrap();
+        ledger.create_wallets().fund()
     }
 }
 
@@ -94,48 +94,48 @@ pub(crate) fn no_signature() -> Bytes {
 }
 
 /// A log with every event that officers, the price source and reconciliation can cause.
-pub(crate) fn stopped_and_released() -> Book {
-    let mut book = Book::with_officers();
-    let put = |book: &mut Book, command| drop(book.put(command).unwrap());
+pub(crate) fn stopped_and_released() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     let reason = || "a report of theft".to_owned();
-    let ask = |book: &Book, n: u128, subject| {
+    let ask = |ledger: &TestLedger, n: u128, subject| {
         let proposal = ProposalId(Uuid::from_u128(n));
-        let expires_at = book.in_an_hour();
+        let expires_at = ledger.in_an_hour();
         (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
     };
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Wallet(LTC_WALLET);
-    put(&mut book, Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: reason() }));
+    put(&mut ledger, Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: reason() }));
     let halted = Halted { person: OLA, reason: reason() };
-    put(&mut book, Command::HaltKey { key: FROST_KEY, halted });
+    put(&mut ledger, Command::HaltKey { key: FROST_KEY, halted });
     for (n, subject) in [
         (0xa1, Unfreeze { freezes: [freeze].into() }.into()),
         (0xa2, ReleaseKey { key: FROST_KEY }.into()),
     ] {
-        let (proposal, ask) = ask(&book, n, subject);
-        put(&mut book, ask);
-        book.approve(proposal, &[ANN, BEN]);
+        let (proposal, ask) = ask(&ledger, n, subject);
+        put(&mut ledger, ask);
+        ledger.approve(proposal, &[ANN, BEN]);
     }
-    book.approve_transfer(1, LTC_WALLET, WAITS_ABOVE + 1);
+    ledger.approve_transfer(1, LTC_WALLET, WAITS_ABOVE + 1);
     let stopped = Stopped { person: OLA, reason: reason() };
-    put(&mut book, Command::StopTransfer { transfer: transfer(1), stopped });
-    let quoted = quoted(book.now, 9_100);
-    put(&mut book, Command::QuotePrice(quoted));
+    put(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
+    let quoted = quoted(ledger.now, 9_100);
+    put(&mut ledger, Command::QuotePrice(quoted));
     let report = balance_difference(1, 15);
     let difference = report.difference;
-    put(&mut book, Command::FindDifference(report));
+    put(&mut ledger, Command::FindDifference(report));
     let resolved =
         DifferenceResolved { difference, person: OLA, reason: "a stray payment".to_owned() };
-    put(&mut book, Command::ResolveDifference(resolved));
-    let surplus = surplus(&book, 2, 5_000);
+    put(&mut ledger, Command::ResolveDifference(resolved));
+    let surplus = surplus(&ledger, 2, 5_000);
     let difference = surplus.difference;
     let amount = Amount::new(5_000);
-    put(&mut book, Command::FindDifference(surplus));
-    let (proposal, ask) = ask(&book, 0xa3, CreditDifference { difference, amount }.into());
-    put(&mut book, ask);
-    book.approve(proposal, &[ANN, BEN]);
-    put(&mut book, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
-    book
+    put(&mut ledger, Command::FindDifference(surplus));
+    let (proposal, ask) = ask(&ledger, 0xa3, CreditDifference { difference, amount }.into());
+    put(&mut ledger, ask);
+    ledger.approve(proposal, &[ANN, BEN]);
+    put(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
+    ledger
 }
 
 /// Asks for the name of an account's client.
@@ -172,13 +172,19 @@ pub(crate) fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
 }
 
 /// A difference: the wallet on Ethereum has `more` on its chain than in the log.
-pub(crate) fn surplus(book: &Book, n: u128, more: u128) -> DifferenceFound {
-    let balance = book.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
-    let ledger = balance.of(ETH).amount;
-    let chain = Amount::new(ledger.units() + more);
+pub(crate) fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
+    let balance = ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
+    let recorded = balance.of(ETH).amount;
+    let chain = Amount::new(recorded.units() + more);
     let address = Some(crate::commands::eth_address());
     let block = block(9);
-    let kind =
-        DifferenceKind::Balance { wallet: ETH_WALLET, asset: ETH, ledger, chain, address, block };
+    let kind = DifferenceKind::Balance {
+        wallet: ETH_WALLET,
+        asset: ETH,
+        ledger: recorded,
+        chain,
+        address,
+        block,
+    };
     DifferenceFound { kind, ..balance_difference(n, 15) }
 }

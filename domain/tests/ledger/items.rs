@@ -3,9 +3,9 @@
 //! all its items.
 
 use crate::{
-    book::*,
     commands::*,
     governance::{proposal_id, propose},
+    ledger::*,
     names::*,
     policy::enact,
 };
@@ -28,15 +28,15 @@ fn ape(number: u32) -> Asset {
     format!("ethereum-dev/bayc#{number}").parse().unwrap()
 }
 
-fn admitting() -> Book {
-    let mut book = Book::funded();
-    admit(&mut book, "board");
-    book
+fn admitting() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    admit(&mut ledger, "board");
+    ledger
 }
 
 /// A quorum admits the collection. Two of a group agree to each payment, and at most two items leave in a day.
-fn admit(book: &mut Book, group: &str) {
-    enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
+fn admit(ledger: &mut TestLedger, group: &str) {
+    enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc721:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(collection(), token);
@@ -50,9 +50,9 @@ fn admit(book: &mut Book, group: &str) {
     });
 }
 
-fn open(book: &mut Book, asset: Asset) {
+fn open(ledger: &mut TestLedger, asset: Asset) {
     let account = AccountId::of(CLIENT, asset);
-    book.put(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
 }
 
 fn see(n: u8, asset: Asset) -> Command {
@@ -63,75 +63,75 @@ fn see(n: u8, asset: Asset) -> Command {
 }
 
 /// The client has this item.
-fn receive(book: &mut Book, n: u8, asset: Asset) {
-    open(book, asset);
+fn receive(ledger: &mut TestLedger, n: u8, asset: Asset) {
+    open(ledger, asset);
     let command = see(n, asset);
     let Command::SeeDeposit { deposit, .. } = &command else { unreachable!() };
     let deposit = *deposit;
-    book.put(command).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.execute(command).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
-fn pay(book: &Book, n: u8, asset: Asset) -> Command {
+fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
     let account = AccountId::of(CLIENT, asset);
     let intent = Intent { account, asset, ..intent(n, ETH_WALLET, 1) };
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
 }
 
-fn total(book: &Book, asset: Asset) -> u128 {
-    book.state.accounts[&AccountId::of(CLIENT, asset)].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, asset: Asset) -> u128 {
+    ledger.state.accounts[&AccountId::of(CLIENT, asset)].claim().unwrap().total.units()
 }
 
 /// Anybody can make thousands of them and send them all in one transaction.
 #[test]
 fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
-    let mut book = admitting();
-    let before = (book.history.len(), serde_json::to_vec(&book.state).unwrap().len());
+    let mut ledger = admitting();
+    let before = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
     for number in 0..1_000 {
-        book.refused(see(9, ape(number)), Rule::AccountState);
+        ledger.refused(see(9, ape(number)), Rule::AccountState);
     }
-    let after = (book.history.len(), serde_json::to_vec(&book.state).unwrap().len());
+    let after = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
     assert_eq!(after, before, "neither the log nor a reader of it has grown");
-    receive(&mut book, 9, ape(7));
-    assert_eq!(total(&book, ape(7)), 1);
+    receive(&mut ledger, 9, ape(7));
+    assert_eq!(total(&ledger, ape(7)), 1);
 }
 
 #[test]
 fn nobody_has_an_account_in_a_whole_collection() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     let account = AccountId::of(CLIENT, collection());
     let asset = collection();
     let open = Command::OpenAccount { account, client: CLIENT, asset, person: MAKER };
-    book.refused(open, Rule::TokenUnknown);
+    ledger.refused(open, Rule::TokenUnknown);
 }
 
 #[test]
 fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
-    let mut book = admitting();
+    let mut ledger = admitting();
     for (n, number) in [(9, 7), (10, 8), (11, 9)] {
-        receive(&mut book, n, ape(number));
+        receive(&mut ledger, n, ape(number));
     }
-    book.put(pay(&book, 1, ape(7))).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    book.put(signed(1, 1)).unwrap();
-    book.put(confirm(1, 1, 1, None)).unwrap();
-    assert_eq!((total(&book, ape(7)), total(&book, ape(8))), (0, 1));
-    book.refused(pay(&book, 2, ape(7)), Rule::AccountOverdraw);
-    book.put(pay(&book, 3, ape(8))).unwrap();
+    ledger.execute(pay(&ledger, 1, ape(7))).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.execute(confirm(1, 1, 1, None)).unwrap();
+    assert_eq!((total(&ledger, ape(7)), total(&ledger, ape(8))), (0, 1));
+    ledger.refused(pay(&ledger, 2, ape(7)), Rule::AccountOverdraw);
+    ledger.execute(pay(&ledger, 3, ape(8))).unwrap();
     // The third on one day.
-    book.put(pay(&book, 4, ape(9))).unwrap();
-    assert_eq!(book.state.transfers[&transfer(4)].name(), "refused");
+    ledger.execute(pay(&ledger, 4, ape(9))).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(4)].name(), "refused");
 }
 
 #[test]
 fn approvers_read_which_item_of_which_contract_is_paid() {
-    let mut book = admitting();
-    receive(&mut book, 9, ape(7804));
-    book.put(pay(&book, 1, ape(7804))).unwrap();
-    let text = book.statement(transfer_proposal(1), ANN, Answer::Approve);
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, ape(7804));
+    ledger.execute(pay(&ledger, 1, ape(7804))).unwrap();
+    let text = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
     for part in [
         "PAY           1 of item 7804 of BAYC\n".to_owned(),
         format!("Token:        ethereum-dev/bayc#7804 is in erc721:{CONTRACT}\n"),
@@ -142,12 +142,12 @@ fn approvers_read_which_item_of_which_contract_is_paid() {
 
 #[test]
 fn proofs_of_reserves_count_each_item() {
-    let mut book = Book::with_officers();
-    admit(&mut book, "treasury");
-    receive(&mut book, 9, ape(7));
-    book.put(propose(&book, 1, ProveReserves {}.into())).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    let epoch = book.state.reserves.open().unwrap();
+    let mut ledger = TestLedger::with_officers();
+    admit(&mut ledger, "treasury");
+    receive(&mut ledger, 9, ape(7));
+    ledger.execute(propose(&ledger, 1, ProveReserves {}.into())).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    let epoch = ledger.state.reserves.open().unwrap();
     assert_eq!(epoch.owed[&ape(7)], Amount::new(1));
     let held = &epoch.wallets[&ETH_WALLET].assets;
     assert!(held.iter().any(|held| (held.asset, held.ledger) == (ape(7), Amount::new(1))));

@@ -2,10 +2,10 @@
 //! wallets and signers by their labels, so only a quorum changes these.
 
 use crate::{
-    book::*,
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -25,48 +25,48 @@ fn rename(labelled: Labelled, text: &str) -> Subject {
     Rename { labelled, label: label(text) }.into()
 }
 
-fn label_of(book: &Book, labelled: Labelled) -> Option<String> {
-    book.state.labels.of(labelled).map(ToString::to_string)
+fn label_of(ledger: &TestLedger, labelled: Labelled) -> Option<String> {
+    ledger.state.labels.of(labelled).map(ToString::to_string)
 }
 
 /// A wallet whose label a quorum has changed.
-pub(crate) fn renamed() -> Book {
-    let mut book = Book::with_officers();
-    book.put(change_label(WALLET, "Hot Litecoin")).unwrap();
-    book.put(propose(&book, 1, rename(WALLET, "Payouts in Litecoin"))).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    book
+pub(crate) fn renamed() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
+    ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts in Litecoin"))).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger
 }
 
 #[test]
 fn one_person_labels_a_wallet_and_a_quorum_renames_it() {
-    let mut book = Book::with_officers();
-    book.put(change_label(WALLET, "Hot Litecoin")).unwrap();
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
     assert!(
-        book.put(change_label(WALLET, "Hot Litecoin")).unwrap().is_empty(),
+        ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap().is_empty(),
         "a repetition is no news"
     );
-    book.refused(change_label(WALLET, "Cold storage"), Rule::LabelState);
+    ledger.refused(change_label(WALLET, "Cold storage"), Rule::LabelState);
     assert_eq!(label_of(&renamed(), WALLET).unwrap(), "Payouts in Litecoin");
 }
 
 #[test]
 fn one_person_renames_a_client() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for client in ["Example Ltd", "Example plc"] {
-        book.put(change_label(Labelled::Client(CLIENT), client)).unwrap();
-        assert_eq!(label_of(&book, Labelled::Client(CLIENT)).unwrap(), client);
+        ledger.execute(change_label(Labelled::Client(CLIENT), client)).unwrap();
+        assert_eq!(label_of(&ledger, Labelled::Client(CLIENT)).unwrap(), client);
     }
 }
 
 #[test]
 fn no_two_wallets_in_use_have_the_same_label() {
-    let mut book = Book::with_officers();
-    book.put(change_label(WALLET, "Hot")).unwrap();
-    book.refused(change_label(Labelled::Wallet(ETH_WALLET), "Hot"), Rule::LabelState);
-    let same = propose(&book, 1, rename(Labelled::Wallet(ETH_WALLET), "Hot"));
-    book.refused(same, Rule::LabelState);
-    book.put(change_label(Labelled::Account(LTC_ACCOUNT), "Hot")).unwrap();
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(change_label(WALLET, "Hot")).unwrap();
+    ledger.refused(change_label(Labelled::Wallet(ETH_WALLET), "Hot"), Rule::LabelState);
+    let same = propose(&ledger, 1, rename(Labelled::Wallet(ETH_WALLET), "Hot"));
+    ledger.refused(same, Rule::LabelState);
+    ledger.execute(change_label(Labelled::Account(LTC_ACCOUNT), "Hot")).unwrap();
 }
 
 #[test]
@@ -75,22 +75,22 @@ fn a_signer_has_the_label_that_its_founders_signed() {
     let first = &mut charter.signers[0];
     first.label = Some(label("Zurich 1"));
     let signer = Labelled::Signer(first.id);
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter.clone(), &[ANN, BEN, CAT, DAN]))).unwrap();
-    assert_eq!(label_of(&book, signer).unwrap(), "Zurich 1");
-    book.refused(change_label(signer, "Geneva"), Rule::LabelState);
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter.clone(), &[ANN, BEN, CAT, DAN]))).unwrap();
+    assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
+    ledger.refused(change_label(signer, "Geneva"), Rule::LabelState);
     charter.signers[1].label = Some(label("Zurich 1"));
     let twice = Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]));
-    Book::empty().refused(twice, Rule::CharterInvalid);
+    TestLedger::empty().refused(twice, Rule::CharterInvalid);
 }
 
 #[test]
 fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
-    let mut book = Book::with_officers();
-    book.put(change_label(WALLET, "Hot Litecoin")).unwrap();
-    book.put(change_label(Labelled::Client(CLIENT), "Example Ltd")).unwrap();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let before = book.statement(transfer_proposal(1), ANN, Answer::Approve);
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
+    ledger.execute(change_label(Labelled::Client(CLIENT), "Example Ltd")).unwrap();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let before = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
     for line in [
         format!("\nFrom wallet:  {LTC_WALLET}, known as \"Hot Litecoin\"\n"),
         format!("\nOf client:    {CLIENT}, known as \"Example Ltd\"\n"),
@@ -98,13 +98,13 @@ fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     ] {
         assert!(before.contains(&line), "{line}: {before}");
     }
-    book.put(change_label(Labelled::Client(CLIENT), "Somebody else")).unwrap();
-    book.put(propose(&book, 1, rename(WALLET, "Payouts"))).unwrap();
-    same_text("approve-rename.v1.txt", &book.statement(proposal_id(1), ANN, Answer::Approve));
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!(book.statement(transfer_proposal(1), ANN, Answer::Approve), before);
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.request(2, LTC_WALLET, 1_000)).unwrap();
-    let after = book.statement(transfer_proposal(2), ANN, Answer::Approve);
+    ledger.execute(change_label(Labelled::Client(CLIENT), "Somebody else")).unwrap();
+    ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts"))).unwrap();
+    same_text("approve-rename.v1.txt", &ledger.statement(proposal_id(1), ANN, Answer::Approve));
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    assert_eq!(ledger.statement(transfer_proposal(1), ANN, Answer::Approve), before);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
+    let after = ledger.statement(transfer_proposal(2), ANN, Answer::Approve);
     assert!(after.contains("known as Payouts\n") && after.contains("known as \"Somebody else\"\n"));
 }

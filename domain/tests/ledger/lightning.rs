@@ -5,12 +5,12 @@
 //! elsewhere, so it can't take that out.
 
 use crate::{
-    book::*,
     bookings,
     commands::*,
     forgetting::forget,
     golden::same_text,
     governance::{proposal_id, propose},
+    ledger::*,
     names::*,
     observers::with_observers,
     policy::enact,
@@ -74,42 +74,44 @@ const PAYER_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: PAYER, address: "payer" };
 
 /// Accounts and wallets, without addresses. The policy doesn't know the node yet.
-fn unruled() -> Book {
-    let mut book = Book::founded();
-    book.make_key(frost_plan(), 0x90);
+fn unruled() -> TestLedger {
+    let mut ledger = TestLedger::founded();
+    ledger.make_key(frost_plan(), 0x90);
     let protocol = Protocol::FrostEd25519;
-    book.make_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);
+    ledger.make_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);
     let asset = BTC;
     let tier = Tier::Hot;
     for (account, client) in [(HOUSE, ClientId(Uuid::from_u128(0xb6))), (PAYER, CLIENT)] {
-        book.put(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+        ledger.execute(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
     }
     for (wallet, network, key) in [(VAULT, BTC.network(), FROST_KEY), (NODE, LIGHTNING, NODE_KEY)] {
-        book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+        ledger
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .unwrap();
     }
-    book
+    ledger
 }
 
 /// An institution with 1 000 000 of its own and 300 000 of a client, whose node has nothing yet. Anybody can be paid
 /// by an invoice. A channel may cost 1 000, and all channels of a day 2 000.
-fn book_with_empty_node() -> Book {
-    let mut book = unruled();
-    rule_the_node(&mut book);
+fn book_with_empty_node() -> TestLedger {
+    let mut ledger = unruled();
+    rule_the_node(&mut ledger);
     for (index, receiver) in
         [(0, HOUSE_IN_VAULT), (1, PAYER_IN_VAULT), (0, HOUSE_IN_NODE), (1, PAYER_IN_NODE)]
     {
         let path = AddressPath::deposit(index);
         let account = Some(receiver.account);
         let derived = AddressDerived { address: address(receiver.address), path, account };
-        book.put(Command::DeriveAddress { wallet: receiver.wallet, derived }).unwrap();
+        ledger.execute(Command::DeriveAddress { wallet: receiver.wallet, derived }).unwrap();
     }
-    receive(&mut book, 1, HOUSE_IN_VAULT, 1_000_000).unwrap();
-    receive(&mut book, 2, PAYER_IN_VAULT, 300_000).unwrap();
-    book
+    receive(&mut ledger, 1, HOUSE_IN_VAULT, 1_000_000).unwrap();
+    receive(&mut ledger, 2, PAYER_IN_VAULT, 300_000).unwrap();
+    ledger
 }
 
-fn rule_the_node(book: &mut Book) {
-    enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
+fn rule_the_node(ledger: &mut TestLedger) {
+    enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         for (network, to, name) in [
             (BTC.network(), FUNDING, "own-node"),
             (BTC.network(), EXCHANGE, "exchange-btc"),
@@ -157,7 +159,7 @@ fn rule_the_node(book: &mut Book) {
 
 /// Records deposit `n`.
 fn arrive(
-    book: &mut Book,
+    ledger: &mut TestLedger,
     n: u8,
     receiver: AccountAddress,
     amount: u128,
@@ -172,15 +174,20 @@ fn arrive(
     if n == NEVER_FINAL {
         seen.block.height = u64::MAX;
     }
-    let deposit = DepositId::of(book.state.network_of(wallet).unwrap(), &seen.place);
-    book.put(Command::SeeDeposit { deposit, seen })?;
+    let deposit = DepositId::of(ledger.state.network_of(wallet).unwrap(), &seen.place);
+    ledger.execute(Command::SeeDeposit { deposit, seen })?;
     Ok(deposit)
 }
 
 /// Records and credits deposit `n`.
-fn receive(book: &mut Book, n: u8, receiver: AccountAddress, amount: u128) -> Result<(), Refusal> {
-    let deposit = arrive(book, n, receiver, amount)?;
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).map(drop)
+fn receive(
+    ledger: &mut TestLedger,
+    n: u8,
+    receiver: AccountAddress,
+    amount: u128,
+) -> Result<(), Refusal> {
+    let deposit = arrive(ledger, n, receiver, amount)?;
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).map(drop)
 }
 
 fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> Intent {
@@ -196,9 +203,9 @@ fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> 
 }
 
 /// A client's payment of 50 000 by an invoice that is valid for so long.
-fn invoiced(book: &Book, n: u8, valid_s: u64) -> Intent {
+fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
     let text = "lnbcrt500u1coffee".to_owned();
-    let expires_at = book.now.plus_seconds(valid_s);
+    let expires_at = ledger.now.plus_seconds(valid_s);
     let request = PaymentRequest { text, id: txid(7), expires_at };
     Intent { request: Some(request), ..pays(n, PAYER, NODE, "02payee", 50_000) }
 }
@@ -211,17 +218,17 @@ fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
     MoveRequested { intent, internal }
 }
 
-fn ask(book: &Book, n: u8, intent: Intent) -> Command {
+fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
 }
 
 /// Authorises the first attempt of transfer `n`, with all free UTXOs if the wallet has some.
-fn authorise(book: &mut Book, n: u8) {
+fn authorise(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
-    let wallet = book.state.transfers[&transfer].request().unwrap().intent.wallet;
-    let holding = book.state.wallets[&wallet].holding().unwrap();
+    let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
+    let holding = ledger.state.wallets[&wallet].holding().unwrap();
     let spends = match &holding.funds {
         Funds::Coins(coins) => Spends::Utxos(coins.free.keys().cloned().collect()),
         Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
@@ -229,51 +236,51 @@ fn authorise(book: &mut Book, n: u8) {
     let key = holding.key;
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorised { key, signers, ..attempt_of(LTC_WALLET, 1) };
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
 }
 
 /// Carries out an approved transfer. The network takes 400.
-fn carry_out(book: &mut Book, n: u8, paid: u128, change: Option<u128>) {
-    authorise(book, n);
-    book.authorised(n, 1).unwrap();
-    book.put(signed(n, 1)).unwrap();
-    book.put(confirm(n, 1, paid, change)).unwrap();
+fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
+    authorise(ledger, n);
+    ledger.authorised(n, 1).unwrap();
+    ledger.execute(signed(n, 1)).unwrap();
+    ledger.execute(confirm(n, 1, paid, change)).unwrap();
 }
 
 /// The same institution, which has paid 400 000 to its node.
-fn paid_to_node() -> Book {
-    let mut book = book_with_empty_node();
-    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    carry_out(&mut book, 1, 400_000, Some(899_600));
-    book
+fn paid_to_node() -> TestLedger {
+    let mut ledger = book_with_empty_node();
+    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    carry_out(&mut ledger, 1, 400_000, Some(899_600));
+    ledger
 }
 
 /// The same institution, whose node got the 400 000.
-fn refilled() -> Book {
-    let mut book = paid_to_node();
-    receive(&mut book, 3, HOUSE_IN_NODE, 400_000).unwrap();
-    assert_eq!((total(&book, HOUSE), node_has(&book)), (999_600, 400_000));
-    book
+fn refilled() -> TestLedger {
+    let mut ledger = paid_to_node();
+    receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
+    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (999_600, 400_000));
+    ledger
 }
 
 /// A log in which the node opened a channel, and paid an invoice.
-pub(crate) fn paid() -> Book {
-    let mut book = refilled();
-    book.put(Command::RequestMove(channel(2, PEER, 300_000))).unwrap();
-    carry_out(&mut book, 2, 300_000, None);
-    book.put(ask(&book, 3, invoiced(&book, 3, 3_600))).unwrap();
-    book.approve(transfer_proposal(3), &[ANN, BEN]);
-    carry_out(&mut book, 3, 50_000, None);
-    book
+pub(crate) fn paid() -> TestLedger {
+    let mut ledger = refilled();
+    ledger.execute(Command::RequestMove(channel(2, PEER, 300_000))).unwrap();
+    carry_out(&mut ledger, 2, 300_000, None);
+    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
+    ledger.approve(transfer_proposal(3), &[ANN, BEN]);
+    carry_out(&mut ledger, 3, 50_000, None);
+    ledger
 }
 
-fn total(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
-fn node_has(book: &Book) -> u128 {
-    book.state.wallets[&NODE].holding().unwrap().funds.total(BTC).units()
+fn node_has(ledger: &TestLedger) -> u128 {
+    ledger.state.wallets[&NODE].holding().unwrap().funds.total(BTC).units()
 }
 
 /// A report of a compromised server about the node, for the property tests.
@@ -303,112 +310,114 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 
 /// Checks after each step that the node's balance, plus what reverted deposits left unpaid, is within the max balance.
 pub(crate) fn run(steps: Vec<Step>) {
-    static BOOK: OnceLock<Book> = OnceLock::new();
-    let mut book = BOOK.get_or_init(paid).clone();
+    static BOOK: OnceLock<TestLedger> = OnceLock::new();
+    let mut ledger = BOOK.get_or_init(paid).clone();
     for step in steps {
         // Many steps are refused.
         let _ = match step {
-            Step::Arrive(n, amount, true) => receive(&mut book, n, PAYER_IN_NODE, amount),
-            Step::Arrive(n, amount, false) => arrive(&mut book, n, PAYER_IN_NODE, amount).map(drop),
+            Step::Arrive(n, amount, true) => receive(&mut ledger, n, PAYER_IN_NODE, amount),
+            Step::Arrive(n, amount, false) => {
+                arrive(&mut ledger, n, PAYER_IN_NODE, amount).map(drop)
+            }
             Step::RevertDeposit(n) => {
                 let deposit = DepositId::of(LIGHTNING, &txid(n));
-                book.put(Command::ReorganiseDeposit { deposit }).map(drop)
+                ledger.execute(Command::ReorganiseDeposit { deposit }).map(drop)
             }
             Step::Withdraw(n, amount) => {
-                book.put(ask(&book, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
+                ledger.execute(ask(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
             }
             Step::RevertWithdrawal => {
-                book.put(Command::ReorganiseTransfer { transfer: transfer(3) }).map(drop)
+                ledger.execute(Command::ReorganiseTransfer { transfer: transfer(3) }).map(drop)
             }
-            Step::ConfirmWithdrawal => book.put(confirm(3, 1, 50_000, None)).map(drop),
+            Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
-        check_money(&book);
-        let overdraft = book.state.claimed[&BTC].shortfall.units();
-        assert!(node_has(&book) + overdraft <= CEILING, "after {step:?}");
+        check_money(&ledger);
+        let overdraft = ledger.state.claimed[&BTC].shortfall.units();
+        assert!(node_has(&ledger) + overdraft <= CEILING, "after {step:?}");
     }
 }
 
 #[test]
 fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
-    let mut book = book_with_empty_node();
+    let mut ledger = book_with_empty_node();
     for (account, amount) in [(HOUSE, CEILING + 1), (PAYER, 1_000)] {
-        let refill = ask(&book, 1, pays(1, account, VAULT, FUNDING, amount));
-        book.refused(refill, Rule::OwnNode);
+        let refill = ask(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
+        ledger.refused(refill, Rule::OwnNode);
     }
-    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FUNDING, CEILING))).unwrap();
-    let mut book = refilled();
-    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
+    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, CEILING))).unwrap();
+    let mut ledger = refilled();
+    let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
-    book.refused(too_much, Rule::OwnNode);
-    book.put(rest).unwrap();
+    ledger.refused(too_much, Rule::OwnNode);
+    ledger.execute(rest).unwrap();
 }
 
 /// Otherwise clients' bitcoin would be in channels.
 #[test]
 fn the_institution_cannot_take_out_what_covers_its_node() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     // With the highest fee, one more than what it has besides the node's 400 000.
-    let too_much = ask(&book, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
-    book.refused(too_much, Rule::OwnNode);
-    book.put(ask(&book, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
-    book.put(ask(&book, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
+    let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
+    ledger.refused(too_much, Rule::OwnNode);
+    ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
+    ledger.execute(ask(&ledger, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
 }
 
 #[test]
 fn the_institution_cannot_book_away_what_covers_its_node() {
-    let mut book = refilled();
-    bookings::allow(&mut book, "board");
+    let mut ledger = refilled();
+    bookings::allow(&mut ledger, "board");
     let too_much = bookings::between("interest", HOUSE, PAYER, 599_601);
-    bookings::refused(&mut book, &too_much, Rule::OwnNode);
-    bookings::carry_out(&mut book, &bookings::between("interest", HOUSE, PAYER, 599_600));
+    bookings::refused(&mut ledger, &too_much, Rule::OwnNode);
+    bookings::carry_out(&mut ledger, &bookings::between("interest", HOUSE, PAYER, 599_600));
 }
 
 /// Each of the two alone would be allowed.
 #[test]
 fn two_payments_at_once_count_together() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     for (to, amount) in [(FUNDING, 60_000), (EXCHANGE, 300_000)] {
-        let mut book = book.clone();
-        book.put(ask(&book, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
-        let second = ask(&book, 3, pays(3, HOUSE, VAULT, to, amount));
-        book.refused(second, Rule::OwnNode);
+        let mut ledger = ledger.clone();
+        ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
+        let second = ask(&ledger, 3, pays(3, HOUSE, VAULT, to, amount));
+        ledger.refused(second, Rule::OwnNode);
     }
-    book.put(ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
-    book.put(ask(&book, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
+    ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
+    ledger.execute(ask(&ledger, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
 }
 
 #[test]
 fn a_refill_counts_from_its_request_until_the_node_has_it() {
-    let mut book = paid_to_node();
-    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
+    let mut ledger = paid_to_node();
+    let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
-    book.refused(too_much, Rule::OwnNode);
-    book.put(rest).unwrap();
+    ledger.refused(too_much, Rule::OwnNode);
+    ledger.execute(rest).unwrap();
 }
 
 /// Anybody who controls the server can add a wallet to the log.
 #[test]
 fn an_empty_wallet_does_not_hide_what_the_node_has() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     let wallet = WalletId(Uuid::from_u128(1));
     let key = KeyId(Uuid::from_u128(0xb8));
     let protocol = Protocol::FrostEd25519;
-    book.make_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
+    ledger.make_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
     let network = LIGHTNING;
     let tier = Tier::Hot;
-    book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+    ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
     for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
-        let too_much = ask(&book, 2, pays(2, HOUSE, VAULT, to, amount));
-        book.refused(too_much, Rule::OwnNode);
+        let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
+        ledger.refused(too_much, Rule::OwnNode);
     }
 }
 
 /// Refills arrive there.
 #[test]
 fn the_nodes_own_address_belongs_to_the_institution() {
-    let mut book = unruled();
+    let mut ledger = unruled();
     let first = |account| {
         let address = address("own");
         let path = AddressPath::OWN;
@@ -416,97 +425,104 @@ fn the_nodes_own_address_belongs_to_the_institution() {
         let derived = AddressDerived { address, path, account };
         Command::DeriveAddress { wallet: NODE, derived }
     };
-    book.refused(first(HOUSE), Rule::OwnNode);
-    rule_the_node(&mut book);
-    book.refused(first(PAYER), Rule::OwnNode);
-    book.put(first(HOUSE)).unwrap();
+    ledger.refused(first(HOUSE), Rule::OwnNode);
+    rule_the_node(&mut ledger);
+    ledger.refused(first(PAYER), Rule::OwnNode);
+    ledger.execute(first(HOUSE)).unwrap();
 }
 
 /// A rotation can't empty it.
 #[test]
 fn a_node_is_emptied_by_returning_its_money() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     let [fee_cap, fee_total] = [1_000, 2_000].map(Amount::new);
     let rotation =
         Rotation { wallet: NODE, successor: VAULT, fees_from: HOUSE, fee_cap, fee_total };
-    let rotate = propose(&book, 1, Subject::Rotate(rotation));
-    book.refused(rotate, Rule::RotationInvalid);
+    let rotate = propose(&ledger, 1, Subject::Rotate(rotation));
+    ledger.refused(rotate, Rule::RotationInvalid);
 }
 
 /// A gate can report many at once, before the first is credited.
 #[test]
 fn deposits_count_towards_the_ceiling_before_they_are_credited() {
-    let mut book = refilled();
-    arrive(&mut book, 4, PAYER_IN_NODE, 60_000).unwrap();
-    let refusal = arrive(&mut book, 5, PAYER_IN_NODE, 40_001).unwrap_err();
+    let mut ledger = refilled();
+    arrive(&mut ledger, 4, PAYER_IN_NODE, 60_000).unwrap();
+    let refusal = arrive(&mut ledger, 5, PAYER_IN_NODE, 40_001).unwrap_err();
     assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
-    receive(&mut book, 5, PAYER_IN_NODE, 40_000).unwrap();
+    receive(&mut ledger, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
 /// Beyond it, only a quorum can credit them.
 #[test]
 fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
-    let mut book = refilled();
-    let refusal = receive(&mut book, 4, PAYER_IN_NODE, 100_001).unwrap_err();
+    let mut ledger = refilled();
+    let refusal = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
-    receive(&mut book, 5, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&book, PAYER), node_has(&book)), (400_000, CEILING));
+    receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
+    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
 
     // The gate reports one balance, at the wallet's own address.
-    let ledger = Amount::new(CEILING);
+    let recorded = Amount::new(CEILING);
     let chain = Amount::new(CEILING + 100_001);
     let address = Some(address("own"));
     let block = block(5);
-    let kind = DifferenceKind::Balance { wallet: NODE, asset: BTC, ledger, chain, address, block };
+    let kind = DifferenceKind::Balance {
+        wallet: NODE,
+        asset: BTC,
+        ledger: recorded,
+        chain,
+        address,
+        block,
+    };
     let difference = DifferenceId(Uuid::from_u128(0xb7));
     let report = DifferenceFound { difference, kind, owner: ANN };
-    book.put(Command::FindDifference(report)).unwrap();
+    ledger.execute(Command::FindDifference(report)).unwrap();
     let credit = CreditDifference { difference, amount: Amount::new(100_001) }.into();
-    book.put(propose(&book, 1, credit)).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!((total(&book, HOUSE), node_has(&book)), (1_099_601, CEILING + 100_001));
-    let again = receive(&mut book, 4, PAYER_IN_NODE, 100_001).unwrap_err();
+    ledger.execute(propose(&ledger, 1, credit)).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, CEILING + 100_001));
+    let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(again.rule, Rule::DifferenceState, "it was credited: {again}");
 }
 
 /// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.
 #[test]
 fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
-    let mut book = refilled();
-    let deposit = arrive(&mut book, 4, PAYER_IN_NODE, 1).unwrap();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    let mut ledger = refilled();
+    let deposit = arrive(&mut ledger, 4, PAYER_IN_NODE, 1).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     for amount in [100_000_000_000, 100_001] {
-        let refusal = arrive(&mut book, 4, PAYER_IN_NODE, amount).unwrap_err();
+        let refusal = arrive(&mut ledger, 4, PAYER_IN_NODE, amount).unwrap_err();
         assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
     }
-    receive(&mut book, 4, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&book, PAYER), node_has(&book)), (400_000, CEILING));
+    receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
+    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
 }
 
 /// Otherwise a compromised server could invent a deposit, withdraw it on Bitcoin, revert it, and start over.
 #[test]
 fn a_spent_deposit_cannot_be_reverted_to_make_room() {
-    let mut book = refilled();
-    let deposit = arrive(&mut book, NEVER_FINAL, PAYER_IN_NODE, 100_000).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    book.clone().put(Command::ReorganiseDeposit { deposit }).unwrap();
-    book.put(ask(&book, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
-    book.refused(Command::ReorganiseDeposit { deposit }, Rule::OwnNode);
+    let mut ledger = refilled();
+    let deposit = arrive(&mut ledger, NEVER_FINAL, PAYER_IN_NODE, 100_000).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.clone().execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
+    ledger.refused(Command::ReorganiseDeposit { deposit }, Rule::OwnNode);
 }
 
 #[test]
 fn a_reverted_withdrawal_stays_within_the_max_balance() {
-    let mut book = paid();
+    let mut ledger = paid();
     let undo = Command::ReorganiseTransfer { transfer: transfer(3) };
-    book.clone().put(undo.clone()).unwrap();
-    let room = CEILING - node_has(&book);
-    receive(&mut book, 4, PAYER_IN_NODE, room).unwrap();
-    book.refused(undo, Rule::OwnNode);
+    ledger.clone().execute(undo.clone()).unwrap();
+    let room = CEILING - node_has(&ledger);
+    receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
+    ledger.refused(undo, Rule::OwnNode);
 }
 
 #[test]
 fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     let right = channel(2, PEER, 100_000);
     for wrong in [
         channel(2, "03stranger", 100_000),
@@ -521,116 +537,118 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         },
         MoveRequested { internal: Move { to: VAULT, ..right.internal.clone() }, ..right.clone() },
     ] {
-        book.refused(Command::RequestMove(wrong), Rule::OwnNode);
+        ledger.refused(Command::RequestMove(wrong), Rule::OwnNode);
     }
     // Otherwise whoever controls the server could pay the peer's invoices.
-    let intent = Intent { request: invoiced(&book, 2, 3_600).request, ..right.intent.clone() };
-    book.refused(
+    let intent = Intent { request: invoiced(&ledger, 2, 3_600).request, ..right.intent.clone() };
+    ledger.refused(
         Command::RequestMove(MoveRequested { intent, ..right.clone() }),
         Rule::PaymentRequest,
     );
-    book.put(Command::RequestMove(right)).unwrap();
-    authorise(&mut book, 2);
-    book.authorised(2, 1).unwrap();
-    enact(&mut book, ProposalId(Uuid::from_u128(0x9b)), |policy| {
+    ledger.execute(Command::RequestMove(right)).unwrap();
+    authorise(&mut ledger, 2);
+    ledger.authorised(2, 1).unwrap();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         let upkeep = policy.upkeep.get_mut(&LIGHTNING).unwrap();
         upkeep.node.as_mut().unwrap().peers.clear();
     });
-    assert_eq!(book.authorised(2, 1).unwrap_err().rule, Rule::OwnNode, "dropped since");
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::OwnNode, "dropped since");
 }
 
 #[test]
 fn the_institution_pays_for_channels_within_a_daily_budget() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     for (n, to, amount) in [(2, PEER, 300_000), (3, CHANNEL, 0)] {
-        book.put(Command::RequestMove(channel(n, to, amount))).unwrap();
-        carry_out(&mut book, n, amount, None);
+        ledger.execute(Command::RequestMove(channel(n, to, amount))).unwrap();
+        carry_out(&mut ledger, n, amount, None);
     }
-    assert_eq!((total(&book, HOUSE), node_has(&book)), (998_800, 399_200));
-    assert_eq!(total(&book, PAYER), 300_000);
+    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (998_800, 399_200));
+    assert_eq!(total(&ledger, PAYER), 300_000);
     // Both were authorised to cost 500.
-    book.put(Command::RequestMove(channel(4, PEER, 1_000))).unwrap();
+    ledger.execute(Command::RequestMove(channel(4, PEER, 1_000))).unwrap();
     let above = channel(5, PEER, 1_000);
-    book.refused(Command::RequestMove(above), Rule::Budget);
-    book.wait(86_400);
-    book.put(Command::RequestMove(channel(5, PEER, 1_000))).unwrap();
+    ledger.refused(Command::RequestMove(above), Rule::Budget);
+    ledger.wait(86_400);
+    ledger.execute(Command::RequestMove(channel(5, PEER, 1_000))).unwrap();
 }
 
 /// It is free again once that transfer has come to nothing.
 #[test]
 fn an_invoice_belongs_to_one_transfer_at_a_time() {
-    let mut book = refilled();
-    let refusal = |book: &Book, n| {
-        let again = ask(book, n, invoiced(book, n, 3_600));
-        let refusal = book.clone().put(again).unwrap_err();
+    let mut ledger = refilled();
+    let refusal = |ledger: &TestLedger, n| {
+        let again = ask(ledger, n, invoiced(ledger, n, 3_600));
+        let refusal = ledger.clone().execute(again).unwrap_err();
         assert_eq!(refusal.rule, Rule::PaymentRequest, "{refusal}");
         refusal.reason
     };
-    book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
-    assert!(refusal(&book, 3).contains(&transfer(2).to_string()), "it names the first");
-    book.put(Command::CancelProposal { proposal: transfer_proposal(2), person: MAKER }).unwrap();
-    book.put(ask(&book, 3, invoiced(&book, 3, 3_600))).unwrap();
-    book.approve(transfer_proposal(3), &[ANN, BEN]);
-    carry_out(&mut book, 3, 50_000, None);
-    assert_eq!((total(&book, PAYER), node_has(&book)), (249_600, 349_600));
-    assert!(refusal(&book, 4).contains(&transfer(3).to_string()), "also after it was paid");
+    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");
+    ledger
+        .execute(Command::CancelProposal { proposal: transfer_proposal(2), person: MAKER })
+        .unwrap();
+    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
+    ledger.approve(transfer_proposal(3), &[ANN, BEN]);
+    carry_out(&mut ledger, 3, 50_000, None);
+    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (249_600, 349_600));
+    assert!(refusal(&ledger, 4).contains(&transfer(3).to_string()), "also after it was paid");
 }
 
 #[test]
 fn a_paid_invoice_is_remembered_until_it_expires() {
-    let mut book = refilled();
-    let first = invoiced(&book, 2, 30 * 86_400);
-    book.put(ask(&book, 2, first.clone())).unwrap();
-    book.approve(transfer_proposal(2), &[ANN, BEN]);
-    carry_out(&mut book, 2, 50_000, None);
-    book.put(Command::SettleTransfer { transfer: transfer(2) }).unwrap();
-    forget(&mut book);
-    assert!(!book.state.transfers.contains_key(&transfer(2)));
-    let again = ask(&book, 3, Intent { transfer: transfer(3), ..first });
-    book.refused(again, Rule::PaymentRequest);
+    let mut ledger = refilled();
+    let first = invoiced(&ledger, 2, 30 * 86_400);
+    ledger.execute(ask(&ledger, 2, first.clone())).unwrap();
+    ledger.approve(transfer_proposal(2), &[ANN, BEN]);
+    carry_out(&mut ledger, 2, 50_000, None);
+    ledger.execute(Command::SettleTransfer { transfer: transfer(2) }).unwrap();
+    forget(&mut ledger);
+    assert!(!ledger.state.transfers.contains_key(&transfer(2)));
+    let again = ask(&ledger, 3, Intent { transfer: transfer(3), ..first });
+    ledger.refused(again, Rule::PaymentRequest);
 }
 
 /// `chains` checks that its last order is over.
 /// The payment is already signed.
 #[test]
 fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
-    let mut book = refilled();
-    book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
-    book.approve(transfer_proposal(2), &[ANN, BEN]);
-    authorise(&mut book, 2);
-    book.put(signed(2, 1)).unwrap();
+    let mut ledger = refilled();
+    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    ledger.approve(transfer_proposal(2), &[ANN, BEN]);
+    authorise(&mut ledger, 2);
+    ledger.execute(signed(2, 1)).unwrap();
     let transfer = transfer(2);
     let lapsed = Lapsed { block: block(9) };
-    book.put(Command::LapseTransfer { transfer, lapsed }).unwrap();
-    assert!(book.state.accounts[&PAYER].claim().unwrap().pending().is_zero());
-    book.put(ask(&book, 3, invoiced(&book, 3, 3_600))).unwrap();
+    ledger.execute(Command::LapseTransfer { transfer, lapsed }).unwrap();
+    assert!(ledger.state.accounts[&PAYER].claim().unwrap().pending().is_zero());
+    ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
 }
 
 #[test]
 fn an_invoice_that_expires_too_soon_for_approval_is_refused() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     for valid_s in [0, 59] {
-        let late = ask(&book, 2, invoiced(&book, 2, valid_s));
-        book.refused(late, Rule::PaymentRequest);
+        let late = ask(&ledger, 2, invoiced(&ledger, 2, valid_s));
+        ledger.refused(late, Rule::PaymentRequest);
     }
-    book.put(ask(&book, 2, invoiced(&book, 2, 60))).unwrap();
+    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 60))).unwrap();
 }
 
 #[test]
 fn everybody_can_be_paid_by_an_invoice_and_in_no_other_way() {
-    let mut book = refilled();
-    let on_chain = ask(&book, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
-    book.refused(on_chain, Rule::DestinationAllowlist);
+    let mut ledger = refilled();
+    let on_chain = ask(&ledger, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
+    ledger.refused(on_chain, Rule::DestinationAllowlist);
     // The order would open a channel.
-    let node = ask(&book, 2, pays(2, PAYER, NODE, "02payee", 1_000));
-    book.refused(node, Rule::PaymentRequest);
+    let node = ask(&ledger, 2, pays(2, PAYER, NODE, "02payee", 1_000));
+    ledger.refused(node, Rule::PaymentRequest);
 }
 
 /// A golden file beside those of `golden.rs`, which have one event of each type.
 #[test]
 fn the_log_has_an_invoice_as_its_payee_wrote_it() {
-    let mut book = refilled();
-    let events = book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
+    let mut ledger = refilled();
+    let events = ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     let text = String::from_utf8(events[0].encode().unwrap()).unwrap();
     same_text("transfer.requested-by-invoice.v1.txt", &text);
 }
@@ -638,22 +656,22 @@ fn the_log_has_an_invoice_as_its_payee_wrote_it() {
 /// Nobody else can see what it has, so they could never agree.
 #[test]
 fn observers_are_not_asked_about_our_own_node() {
-    let mut book = with_observers(paid_to_node());
-    receive(&mut book, 3, HOUSE_IN_NODE, 400_000).unwrap();
-    assert_eq!(node_has(&book), 400_000);
-    book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
-    book.approve(transfer_proposal(2), &[ANN, BEN]);
-    authorise(&mut book, 2);
+    let mut ledger = with_observers(paid_to_node());
+    receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
+    assert_eq!(node_has(&ledger), 400_000);
+    ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
+    ledger.approve(transfer_proposal(2), &[ANN, BEN]);
+    authorise(&mut ledger, 2);
     let lapsed = Lapsed { block: block(9) };
-    book.put(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
+    ledger.execute(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
 }
 
 #[test]
 fn an_invoices_payment_hash_is_hexadecimal() {
-    let mut book = refilled();
+    let mut ledger = refilled();
     for id in [txid(7).replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
-        let mut intent = invoiced(&book, 2, 3_600);
+        let mut intent = invoiced(&ledger, 2, 3_600);
         intent.request.as_mut().unwrap().id = id;
-        book.refused(ask(&book, 2, intent), Rule::PaymentRequest);
+        ledger.refused(ask(&ledger, 2, intent), Rule::PaymentRequest);
     }
 }

@@ -2,7 +2,7 @@
 //! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
 
 use crate::{
-    book::*, calls, clearances, fixed, forgery::changes, golden::histories, governance::propose,
+    calls, clearances, fixed, forgery::changes, golden::histories, governance::propose, ledger::*,
     names::*, statements::people_changes,
 };
 use proptest::{prelude::*, sample::Index};
@@ -27,11 +27,11 @@ struct Sample {
 static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
     let mut logs = histories();
     logs.extend([clearances::cleared_by_officers().history, calls::called().history]);
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for (change, n) in people_changes().into_iter().zip(1..) {
-        book.put(propose(&book, n, Subject::People(change))).unwrap();
+        ledger.execute(propose(&ledger, n, Subject::People(change))).unwrap();
     }
-    logs.push(book.history);
+    logs.push(ledger.history);
     let mut shapes = BTreeSet::new();
     let mut samples = Vec::new();
     for log in logs {

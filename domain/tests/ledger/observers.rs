@@ -4,7 +4,6 @@
 //! observers, and their policies demand two.
 
 use crate::{
-    book::*,
     clearances::{
         SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_answer,
         signed_by_server,
@@ -13,6 +12,7 @@ use crate::{
     golden::same_text,
     governance::{change, proposal_id, propose},
     institution::*,
+    ledger::*,
     names::*,
     policy::{self, enact},
     reserves, stuck,
@@ -66,37 +66,46 @@ fn observer_rule(id: &str, observers: u8) -> PolicyRule {
 }
 
 /// Enrols three observers, and demands two of them everywhere.
-pub(crate) fn with_observers(book: Book) -> Book {
-    with_observers_in(book, Scope::default())
+pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
+    with_observers_in(ledger, Scope::default())
 }
 
 /// Enrols three observers, and demands two of them in this scope. Compliance officers can stand in for them.
-pub(crate) fn with_observers_in(mut book: Book, scope: Scope) -> Book {
+pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
-        change(&mut book, number, PeopleChange::EnrolMachine(machine(observer, &[Role::Observer])));
+        change(
+            &mut ledger,
+            number,
+            PeopleChange::EnrolMachine(machine(observer, &[Role::Observer])),
+        );
     }
-    let charter = book.state.charter.in_force().unwrap().clone();
+    let charter = ledger.state.charter.in_force().unwrap().clone();
     if !charter.people.contains_key(&COM) {
-        change(&mut book, 0xd4, PeopleChange::Enrol(person(COM, &[Role::Compliance], &[])));
+        change(&mut ledger, 0xd4, PeopleChange::Enrol(person(COM, &[Role::Compliance], &[])));
     }
     if charter.governance.compliance.is_empty() {
         let compliance = charter.governance.people.clone();
         let governance = Governance { compliance, ..charter.governance };
-        change(&mut book, 0xd5, PeopleChange::ChangeGovernance(governance));
+        change(&mut ledger, 0xd5, PeopleChange::ChangeGovernance(governance));
     }
     let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
-    enact(&mut book, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));
-    book
+    enact(&mut ledger, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));
+    ledger
 }
 
 /// The larger institution, with money and with observers.
-fn observed_book() -> Book {
-    with_observers(Book::with_officers())
+fn observed_book() -> TestLedger {
+    with_observers(TestLedger::with_officers())
 }
 
 /// Returns the text that an observer signs about facts of this book, as if it were the log with this id.
-fn observation_text(book: &Book, log: LogId, signed: &Signed, facts: &[ChainFact]) -> String {
-    let with_content = |fact: &ChainFact| (*fact, fact_content(&book.state, *fact).unwrap());
+fn observation_text(
+    ledger: &TestLedger,
+    log: LogId,
+    signed: &Signed,
+    facts: &[ChainFact],
+) -> String {
+    let with_content = |fact: &ChainFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
     let contents: BTreeMap<_, _> = facts.iter().map(with_content).collect();
     statement::observation(log, signed, &contents)
 }
@@ -105,38 +114,38 @@ fn unsigned(observer: PersonId, at: Timestamp) -> Signed {
     Signed { machine: observer, at, signature: no_signature() }
 }
 
-fn sign_facts(book: &Book, log: LogId, signed: Signed, facts: &[ChainFact]) -> Observation {
-    let signature = sign(&key_of(signed.machine.0), &observation_text(book, log, &signed, facts));
+fn sign_facts(ledger: &TestLedger, log: LogId, signed: Signed, facts: &[ChainFact]) -> Observation {
+    let signature = sign(&key_of(signed.machine.0), &observation_text(ledger, log, &signed, facts));
     Observation { facts: facts.iter().copied().collect(), signed: Signed { signature, ..signed } }
 }
 
 /// Returns an observer's signed statement that its nodes show the same as this book.
-fn observation(book: &Book, observer: PersonId, facts: &[ChainFact]) -> Observation {
-    sign_facts(book, LOG, unsigned(observer, book.now), facts)
+fn observation(ledger: &TestLedger, observer: PersonId, facts: &[ChainFact]) -> Observation {
+    sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
 
 /// Lets each observer sign the fact.
-pub(crate) fn agree(book: &mut Book, fact: ChainFact, observers: &[PersonId]) {
+pub(crate) fn agree(ledger: &mut TestLedger, fact: ChainFact, observers: &[PersonId]) {
     for observer in observers {
-        book.put(Command::Observe(observation(book, *observer, &[fact]))).unwrap();
+        ledger.execute(Command::Observe(observation(ledger, *observer, &[fact]))).unwrap();
     }
 }
 
 /// Returns the proposal that compliance officers stand in for observers.
-fn ask_to_confirm(book: &Book, fact: ChainFact) -> Command {
-    let content = fact_content(&book.state, fact).unwrap();
-    ask_by_compliance(book, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
+fn ask_to_confirm(ledger: &TestLedger, fact: ChainFact) -> Command {
+    let content = fact_content(&ledger.state, fact).unwrap();
+    ask_by_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
 /// Returns the facts about which the state remembers an agreement.
-fn agreed_facts(book: &Book) -> Vec<ChainFact> {
-    book.state.reconciliation.observations.facts().collect()
+fn agreed_facts(ledger: &TestLedger) -> Vec<ChainFact> {
+    ledger.state.reconciliation.observations.facts().collect()
 }
 
 /// Records a deposit, and returns its id.
-fn see(book: &mut Book, seen: DepositSeen) -> DepositId {
+fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
     let deposit = DepositId::of(seen.asset.network(), &seen.place);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     deposit
 }
 
@@ -150,9 +159,9 @@ fn credit(deposit: DepositId) -> Command {
 }
 
 /// Reports that a deposit has enough confirmations. Returns the name of its state afterwards.
-fn try_to_credit(book: &mut Book, deposit: DepositId) -> &'static str {
-    book.put(credit(deposit)).unwrap();
-    book.state.deposits[&deposit].name()
+fn try_to_credit(ledger: &mut TestLedger, deposit: DepositId) -> &'static str {
+    ledger.execute(credit(deposit)).unwrap();
+    ledger.state.deposits[&deposit].name()
 }
 
 /// The fact that no attempt of transfer 1 up to this one can pay.
@@ -163,20 +172,20 @@ fn unpaid(attempt: u32) -> ChainFact {
 /// A log in which only the agreement of observers is missing for the next step.
 #[derive(Clone)]
 struct Waiting {
-    book: Book,
+    ledger: TestLedger,
     fact: ChainFact,
     step: Command,
 }
 
 impl Waiting {
     fn agree(&mut self, observers: &[PersonId]) {
-        agree(&mut self.book, self.fact, observers);
+        agree(&mut self.ledger, self.fact, observers);
     }
 
     /// Checks that the step is refused, or records nothing.
     #[track_caller]
     fn still_waits(&mut self) {
-        match self.book.put(self.step.clone()) {
+        match self.ledger.execute(self.step.clone()) {
             Ok(events) => assert_eq!(events, []),
             Err(refusal) => assert_eq!(refusal.rule, Rule::ObserversMissing, "{refusal}"),
         }
@@ -185,42 +194,42 @@ impl Waiting {
     /// Checks that the step is recorded, with the approvals of its quorum if it is a proposal.
     #[track_caller]
     fn goes_on(&mut self) {
-        assert!(!self.book.put(self.step.clone()).unwrap().is_empty());
+        assert!(!self.ledger.execute(self.step.clone()).unwrap().is_empty());
         if let Command::Propose { proposal, .. } = self.step {
-            self.book.approve(proposal, &[ANN, BEN]);
+            self.ledger.approve(proposal, &[ANN, BEN]);
         }
     }
 }
 
 /// Runs the whole suite, and returns the log in which two observers have let the step happen.
-fn check_must_agree(waiting: Waiting) -> Book {
+fn check_must_agree(waiting: Waiting) -> TestLedger {
     check_removed_observer(waiting.clone());
     check_officers(waiting.clone());
-    let book = check_two_observers(waiting);
-    assert_eq!(agreed_facts(&book), [], "the step uses the agreements up");
-    book
+    let ledger = check_two_observers(waiting);
+    assert_eq!(agreed_facts(&ledger), [], "the step uses the agreements up");
+    ledger
 }
 
 /// Checks that neither none, nor one, nor the same one twice is enough, and that a third isn't recorded.
-fn check_two_observers(mut waiting: Waiting) -> Book {
+fn check_two_observers(mut waiting: Waiting) -> TestLedger {
     for (observer, missing) in [(FIRST, 2), (FIRST, 1), (SECOND, 1)] {
-        assert_eq!(missing_observers(&waiting.book.state, waiting.fact), missing);
+        assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), missing);
         waiting.still_waits();
         waiting.agree(&[observer]);
     }
-    let needless = observation(&waiting.book, THIRD, &[waiting.fact]);
-    assert_eq!(waiting.book.put(Command::Observe(needless)), Ok(Vec::new()));
+    let needless = observation(&waiting.ledger, THIRD, &[waiting.fact]);
+    assert_eq!(waiting.ledger.execute(Command::Observe(needless)), Ok(Vec::new()));
     waiting.goes_on();
-    waiting.book
+    waiting.ledger
 }
 
 /// Checks that a removed observer counts neither with what it signed before, nor with what it signs later.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
-    change(&mut waiting.book, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: FIRST });
+    change(&mut waiting.ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: FIRST });
     waiting.agree(&[SECOND]);
-    let too_late = observation(&waiting.book, FIRST, &[waiting.fact]);
-    waiting.book.refused(Command::Observe(too_late), Rule::RoleMissing);
+    let too_late = observation(&waiting.ledger, FIRST, &[waiting.fact]);
+    waiting.ledger.refused(Command::Observe(too_late), Rule::RoleMissing);
     waiting.still_waits();
     waiting.agree(&[THIRD]);
     waiting.goes_on();
@@ -228,21 +237,21 @@ fn check_removed_observer(mut waiting: Waiting) {
 
 /// Checks that a whole quorum of compliance officers replaces all observers.
 fn check_officers(mut waiting: Waiting) {
-    waiting.book.put(ask_to_confirm(&waiting.book, waiting.fact)).unwrap();
+    waiting.ledger.execute(ask_to_confirm(&waiting.ledger, waiting.fact)).unwrap();
     for officer in [ANN, BEN] {
         waiting.still_waits();
-        waiting.book.approve(proposal_id(OFFICERS_PROPOSAL), &[officer]);
+        waiting.ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[officer]);
     }
     waiting.goes_on();
-    assert_eq!(agreed_facts(&waiting.book), []);
+    assert_eq!(agreed_facts(&waiting.ledger), []);
 }
 
 /// A deposit with enough confirmations.
 fn waiting_deposit() -> Waiting {
-    let mut book = observed_book();
-    let deposit = see(&mut book, ether_deposit());
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
-    Waiting { book, fact: ChainFact::Deposit(deposit), step: credit(deposit) }
+    let mut ledger = observed_book();
+    let deposit = see(&mut ledger, ether_deposit());
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    Waiting { ledger, fact: ChainFact::Deposit(deposit), step: credit(deposit) }
 }
 
 fn id_of_waiting_deposit() -> DepositId {
@@ -250,55 +259,55 @@ fn id_of_waiting_deposit() -> DepositId {
 }
 
 /// Records that the wallet on Ethereum has more on its chain than in the log, after block 9.
-fn find_surplus(book: &mut Book, units: u128) -> DifferenceId {
-    let report = surplus(book, 1, units);
+fn find_surplus(ledger: &mut TestLedger, units: u128) -> DifferenceId {
+    let report = surplus(ledger, 1, units);
     let difference = report.difference;
-    book.put(Command::FindDifference(report)).unwrap();
+    ledger.execute(Command::FindDifference(report)).unwrap();
     difference
 }
 
 /// A surplus that a quorum wants to credit.
-fn waiting_difference(mut book: Book, units: u128) -> Waiting {
-    let difference = find_surplus(&mut book, units);
+fn waiting_difference(mut ledger: TestLedger, units: u128) -> Waiting {
+    let difference = find_surplus(&mut ledger, units);
     let subject = CreditDifference { difference, amount: Amount::new(units) }.into();
-    let step = propose(&book, STEP_PROPOSAL, subject);
-    Waiting { book, fact: ChainFact::Difference(difference), step }
+    let step = propose(&ledger, STEP_PROPOSAL, subject);
+    Waiting { ledger, fact: ChainFact::Difference(difference), step }
 }
 
 /// A signed payment that the server calls failed.
-fn waiting_failure(mut book: Book) -> Waiting {
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.put(signed(1, 1)).unwrap();
-    Waiting { book, fact: unpaid(1), step: fail_on_chain(1, 1) }
+fn waiting_failure(mut ledger: TestLedger) -> Waiting {
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    Waiting { ledger, fact: unpaid(1), step: fail_on_chain(1, 1) }
 }
 
 /// An institution on Tron, with the first attempt of a payment. The server may hide its signature.
-fn attempted_on_tron() -> Book {
-    let mut book = with_observers(Book::on(Network::TRON));
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book
+fn attempted_on_tron() -> TestLedger {
+    let mut ledger = with_observers(TestLedger::on(Network::TRON));
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger
 }
 
 /// A wallet in a proof of reserves, whose key's signature the server wants to record.
 fn waiting_reserve() -> Waiting {
     let wallet = ETH_WALLET;
     let step = Command::ProveReserves(Proven { epoch: 1, wallet, signature: "smp7".to_owned() });
-    let book = with_observers(reserves::looked_at());
-    Waiting { book, fact: ChainFact::Reserve { epoch: 1, wallet }, step }
+    let ledger = with_observers(reserves::looked_at());
+    Waiting { ledger, fact: ChainFact::Reserve { epoch: 1, wallet }, step }
 }
 
-fn total(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
-fn transfer_state(book: &Book) -> &'static str {
-    book.state.transfers[&transfer(1)].name()
+fn transfer_state(ledger: &TestLedger) -> &'static str {
+    ledger.state.transfers[&transfer(1)].name()
 }
 
 #[test]
 fn must_agree_before_a_deposit_is_credited() {
-    let book = check_must_agree(waiting_deposit());
-    assert_eq!(total(&book, ETH_ACCOUNT), 1_805_000);
+    let ledger = check_must_agree(waiting_deposit());
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
 /// A deposit that compliance officers want to return to its sender.
@@ -307,87 +316,89 @@ fn waiting_return() -> Waiting {
     let deposit = id_of_waiting_deposit();
     let ending = WithheldOutcome::Returned;
     let withhold = Withhold { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
-    let step = ask_by_compliance(&waiting.book, STEP_PROPOSAL, withhold.into());
+    let step = ask_by_compliance(&waiting.ledger, STEP_PROPOSAL, withhold.into());
     Waiting { step, ..waiting }
 }
 
 #[test]
 fn must_agree_before_a_deposit_is_withheld() {
-    let book = check_must_agree(waiting_return());
-    assert_eq!(total(&book, AccountId::withheld(id_of_waiting_deposit())), 5_000);
+    let ledger = check_must_agree(waiting_return());
+    assert_eq!(total(&ledger, AccountId::withheld(id_of_waiting_deposit())), 5_000);
 }
 
 #[test]
 fn must_agree_before_a_difference_is_credited() {
-    let book = check_must_agree(waiting_difference(observed_book(), 5_000));
-    assert_eq!(total(&book, ETH_ACCOUNT), 1_805_000);
+    let ledger = check_must_agree(waiting_difference(observed_book(), 5_000));
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
 #[test]
 fn must_agree_before_a_payment_is_cancelled() {
-    let mut book = observed_book();
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.put(stuck::authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(stuck::sign(1, 2)).unwrap();
+    let mut ledger = observed_book();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger
+        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .unwrap();
+    ledger.execute(stuck::sign(1, 2)).unwrap();
     let step = stuck::cancelled(1, 2, 700, Vec::new());
-    let ended = check_must_agree(Waiting { book, fact: unpaid(2), step });
+    let ended = check_must_agree(Waiting { ledger, fact: unpaid(2), step });
     assert_eq!(transfer_state(&ended), "abandoned");
 }
 
 #[test]
 fn must_agree_before_a_payment_lapses() {
     let step = Command::LapseTransfer { transfer: transfer(1), lapsed: Lapsed { block: block(9) } };
-    let book = check_must_agree(Waiting { book: attempted_on_tron(), fact: unpaid(1), step });
-    assert_eq!(transfer_state(&book), "failed");
+    let ledger = check_must_agree(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
+    assert_eq!(transfer_state(&ledger), "failed");
 }
 
 #[test]
 fn must_agree_before_a_payment_fails_on_its_chain() {
-    let book = check_must_agree(waiting_failure(observed_book()));
-    assert_eq!(transfer_state(&book), "failed");
+    let ledger = check_must_agree(waiting_failure(observed_book()));
+    assert_eq!(transfer_state(&ledger), "failed");
 }
 
 /// A payment that the server calls confirmed, and wants everybody to forget.
-fn waiting_settlement(book: Book) -> Waiting {
-    let mut book = waiting_failure(book).book;
-    book.put(confirm(1, 1, 1_000, None)).unwrap();
+fn waiting_settlement(ledger: TestLedger) -> Waiting {
+    let mut ledger = waiting_failure(ledger).ledger;
+    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     let step = Command::SettleTransfer { transfer: transfer(1) };
-    Waiting { book, fact: ChainFact::Paid(transfer(1)), step }
+    Waiting { ledger, fact: ChainFact::Paid(transfer(1)), step }
 }
 
 #[test]
 fn must_agree_before_a_payment_is_settled() {
-    let book = check_must_agree(waiting_settlement(observed_book()));
-    assert!(!book.state.open_transfers.contains(&transfer(1)));
+    let ledger = check_must_agree(waiting_settlement(observed_book()));
+    assert!(!ledger.state.open_transfers.contains(&transfer(1)));
 }
 
 /// A payment that is falsely called confirmed leaves its money on the chain, where it looks like a surplus.
 #[test]
 fn a_surplus_waits_until_payments_from_there_are_observed() {
     let mut waiting = waiting_settlement(observed_book());
-    let surplus = ChainFact::Difference(find_surplus(&mut waiting.book, 1_400));
-    assert_eq!(fact_content(&waiting.book.state, surplus), None);
-    let mut undone = waiting.book.clone();
-    undone.put(stuck::undo(1)).unwrap();
+    let surplus = ChainFact::Difference(find_surplus(&mut waiting.ledger, 1_400));
+    assert_eq!(fact_content(&waiting.ledger.state, surplus), None);
+    let mut undone = waiting.ledger.clone();
+    undone.execute(stuck::undo(1)).unwrap();
     assert_eq!(fact_content(&undone.state, surplus), None);
     waiting.agree(&[FIRST, SECOND]);
-    assert!(fact_content(&waiting.book.state, surplus).is_some());
+    assert!(fact_content(&waiting.ledger.state, surplus).is_some());
 }
 
 #[test]
 fn a_payment_that_is_undone_during_a_proof_voids_its_wallet() {
-    let Waiting { book, fact, .. } = waiting_reserve();
-    let mut book = waiting_settlement(book).book;
-    assert!(fact_content(&book.state, fact).is_some());
-    book.put(stuck::undo(1)).unwrap();
-    assert_eq!(fact_content(&book.state, fact), None);
+    let Waiting { ledger, fact, .. } = waiting_reserve();
+    let mut ledger = waiting_settlement(ledger).ledger;
+    assert!(fact_content(&ledger.state, fact).is_some());
+    ledger.execute(stuck::undo(1)).unwrap();
+    assert_eq!(fact_content(&ledger.state, fact), None);
 }
 
 #[test]
 fn must_agree_before_the_next_attempt_on_tron() {
-    let book = attempted_on_tron();
-    let step = book.attempt(1, 2);
-    let mut retried = check_must_agree(Waiting { book, fact: unpaid(1), step });
+    let ledger = attempted_on_tron();
+    let step = ledger.attempt(1, 2);
+    let mut retried = check_must_agree(Waiting { ledger, fact: unpaid(1), step });
     assert_eq!(retried.authorised(1, 2), Ok(()));
     // The observers have said nothing about the second attempt.
     retried.refused(retried.attempt(1, 3), Rule::ObserversMissing);
@@ -398,31 +409,31 @@ fn must_agree_before_the_next_attempt_on_tron() {
 fn must_agree_before_a_wallet_counts_as_reserves() {
     let mut waiting = waiting_reserve();
     check_removed_observer(waiting.clone());
-    waiting.book.refused(ask_to_confirm(&waiting.book, waiting.fact), Rule::ObservationInvalid);
-    let book = check_two_observers(waiting);
-    let wallets = &book.state.reserves.open().unwrap().wallets;
+    waiting.ledger.refused(ask_to_confirm(&waiting.ledger, waiting.fact), Rule::ObservationInvalid);
+    let ledger = check_two_observers(waiting);
+    let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());
     let other_wallet = ChainFact::Reserve { epoch: 1, wallet: LTC_WALLET };
-    assert_eq!(missing_observers(&book.state, other_wallet), 2);
+    assert_eq!(missing_observers(&ledger.state, other_wallet), 2);
 }
 
 /// Another signer is asked for the same transaction, which can't pay twice.
 #[test]
 fn the_same_bytes_on_tron_need_no_observers() {
-    let mut book = attempted_on_tron();
-    let Command::AuthoriseAttempt { transfer, spends, .. } = book.attempt(1, 2) else {
+    let mut ledger = attempted_on_tron();
+    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
     let attempt = AttemptAuthorised { attempt: 2, ..attempt_of(ETH_WALLET, 1) };
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    assert_eq!(book.authorised(1, 2), Ok(()));
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    assert_eq!(ledger.authorised(1, 2), Ok(()));
 }
 
 /// A hostile server shows the observer a log with the real deposit, and signers one with a false one.
 #[test]
 fn a_signature_fits_no_other_deposit_with_the_same_id() {
-    let book = observed_book();
-    let mut shown = book.clone();
+    let ledger = observed_book();
+    let mut shown = ledger.clone();
     let fact = ChainFact::Deposit(see(&mut shown, ether_deposit()));
     let command = Command::Observe(observation(&shown, FIRST, &[fact]));
     for forged in [
@@ -432,61 +443,61 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
         DepositSeen { block: BlockRef { hash: txid(8), ..block(9) }, ..ether_deposit() },
         DepositSeen { origin: Origin::Coinbase, ..ether_deposit() },
     ] {
-        let mut forged_book = book.clone();
+        let mut forged_book = ledger.clone();
         assert_eq!(ChainFact::Deposit(see(&mut forged_book, forged)), fact);
         forged_book.refused(command.clone(), Rule::ObservationInvalid);
     }
-    assert_eq!(shown.put(command).unwrap().len(), 1);
+    assert_eq!(shown.execute(command).unwrap().len(), 1);
 }
 
 #[test]
 fn a_signature_fits_no_other_surplus_with_the_same_id() {
-    let book = observed_book();
-    let shown = waiting_difference(book.clone(), 5_000);
-    let command = Command::Observe(observation(&shown.book, FIRST, &[shown.fact]));
-    waiting_difference(book, 5_001).book.refused(command, Rule::ObservationInvalid);
+    let ledger = observed_book();
+    let shown = waiting_difference(ledger.clone(), 5_000);
+    let command = Command::Observe(observation(&shown.ledger, FIRST, &[shown.fact]));
+    waiting_difference(ledger, 5_001).ledger.refused(command, Rule::ObservationInvalid);
 }
 
 /// A hostile server hides a deposit from the observer, to whom its money then looks like a surplus.
 #[test]
 fn a_signature_fits_no_surplus_that_a_deposit_explains() {
-    let Waiting { mut book, fact, .. } = waiting_difference(observed_book(), 5_000);
-    let command = Command::Observe(observation(&book, FIRST, &[fact]));
-    let deposit = see(&mut book, seen(ETH_WALLET, 10, 5_000).1);
-    book.refused(command.clone(), Rule::ObservationInvalid);
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
-    book.refused(command, Rule::ObservationInvalid);
+    let Waiting { mut ledger, fact, .. } = waiting_difference(observed_book(), 5_000);
+    let command = Command::Observe(observation(&ledger, FIRST, &[fact]));
+    let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
+    ledger.refused(command.clone(), Rule::ObservationInvalid);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    ledger.refused(command, Rule::ObservationInvalid);
 }
 
 /// The proof still counts the deposit, but observers compare the chain with today's log.
 #[test]
 fn a_signature_fits_no_reserves_with_an_undone_deposit() {
     let mut waiting = waiting_reserve();
-    let command = Command::Observe(observation(&waiting.book, FIRST, &[waiting.fact]));
+    let command = Command::Observe(observation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
-    waiting.book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    waiting.book.refused(command, Rule::ObservationInvalid);
+    waiting.ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    waiting.ledger.refused(command, Rule::ObservationInvalid);
     waiting.still_waits();
 }
 
 #[test]
 fn a_signature_fits_no_other_log() {
-    let Waiting { mut book, fact, .. } = waiting_deposit();
+    let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));
-    let elsewhere = sign_facts(&book, other_log, unsigned(FIRST, book.now), &[fact]);
-    book.refused(Command::Observe(elsewhere), Rule::ObservationInvalid);
+    let elsewhere = sign_facts(&ledger, other_log, unsigned(FIRST, ledger.now), &[fact]);
+    ledger.refused(Command::Observe(elsewhere), Rule::ObservationInvalid);
 }
 
 #[test]
 fn a_signature_fits_no_policy_with_other_confirmations() {
-    let Waiting { book, fact, .. } = waiting_deposit();
-    let command = Command::Observe(observation(&book, FIRST, &[fact]));
-    let mut final_later = book.clone();
+    let Waiting { ledger, fact, .. } = waiting_deposit();
+    let command = Command::Observe(observation(&ledger, FIRST, &[fact]));
+    let mut final_later = ledger.clone();
     enact(&mut final_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.confirmations.insert(ETH.network(), 3);
     });
     final_later.refused(command.clone(), Rule::ObservationInvalid);
-    let mut settled_later = book;
+    let mut settled_later = ledger;
     enact(&mut settled_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.settled_after.insert(ETH.network(), 12_345);
     });
@@ -496,38 +507,38 @@ fn a_signature_fits_no_policy_with_other_confirmations() {
 #[test]
 fn a_signature_fits_no_later_attempt() {
     let mut waiting = waiting_failure(observed_book());
-    let earlier = observation(&waiting.book, THIRD, &[unpaid(1)]);
+    let earlier = observation(&waiting.ledger, THIRD, &[unpaid(1)]);
     waiting.agree(&[FIRST, SECOND]);
-    waiting.book.put(waiting.book.attempt(1, 2)).unwrap();
-    assert_eq!(agreed_facts(&waiting.book), []);
+    waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
+    assert_eq!(agreed_facts(&waiting.ledger), []);
     waiting.still_waits();
     let renumbered = Observation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
-        waiting.book.refused(Command::Observe(stale), Rule::ObservationInvalid);
+        waiting.ledger.refused(Command::Observe(stale), Rule::ObservationInvalid);
     }
 }
 
 #[test]
 fn an_altered_or_postdated_observation_is_refused() {
-    let Waiting { mut book, fact, .. } = waiting_deposit();
-    let other_fact = ChainFact::Deposit(see(&mut book, seen(ETH_WALLET, 10, 5_000).1));
-    let honest = observation(&book, FIRST, &[fact]);
+    let Waiting { mut ledger, fact, .. } = waiting_deposit();
+    let other_fact = ChainFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
+    let honest = observation(&ledger, FIRST, &[fact]);
     let in_other_name = Signed { machine: SECOND, ..honest.signed.clone() };
     for altered in [
         Observation { signed: in_other_name, ..honest.clone() },
         Observation { facts: [fact, other_fact].into(), ..honest },
-        sign_facts(&book, LOG, unsigned(FIRST, book.in_an_hour()), &[fact]),
+        sign_facts(&ledger, LOG, unsigned(FIRST, ledger.in_an_hour()), &[fact]),
     ] {
-        book.refused(Command::Observe(altered), Rule::ObservationInvalid);
+        ledger.refused(Command::Observe(altered), Rule::ObservationInvalid);
     }
 }
 
 #[test]
 fn an_observation_has_a_limited_number_of_facts() {
-    let mut book = observed_book();
+    let mut ledger = observed_book();
     let facts = (0..).map(unpaid).take(MAX_FACTS + 1).collect();
-    let too_long = Observation { facts, signed: unsigned(FIRST, book.now) };
-    let refusal = book.put(Command::Observe(too_long)).unwrap_err();
+    let too_long = Observation { facts, signed: unsigned(FIRST, ledger.now) };
+    let refusal = ledger.execute(Command::Observe(too_long)).unwrap_err();
     assert!(refusal.reason.contains("at most 1000 facts"), "{refusal}");
 }
 
@@ -535,152 +546,157 @@ fn an_observation_has_a_limited_number_of_facts() {
 fn a_reorganisation_forgets_who_agreed() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
-    let earlier = observation(&waiting.book, FIRST, &[waiting.fact]);
+    let earlier = observation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.agree(&[FIRST, SECOND]);
-    waiting.book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    waiting.ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     // An observer that is late must not leave an agreement for the deposit's next block.
     waiting.agree(&[THIRD]);
-    assert_eq!(agreed_facts(&waiting.book), []);
-    see(&mut waiting.book, DepositSeen { block: block(10), ..ether_deposit() });
-    assert_eq!(try_to_credit(&mut waiting.book, deposit), "checking");
-    waiting.book.refused(Command::Observe(earlier), Rule::ObservationInvalid);
+    assert_eq!(agreed_facts(&waiting.ledger), []);
+    see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
+    assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "checking");
+    waiting.ledger.refused(Command::Observe(earlier), Rule::ObservationInvalid);
     check_two_observers(waiting);
 }
 
 /// Otherwise a hostile server could have the same money credited twice, and observers would agree both times.
 #[test]
 fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
-    let mut book = observed_book();
+    let mut ledger = observed_book();
     let (deposit, seen) = seen(ETH_WALLET, 3, 600_000);
     let see_again = Command::SeeDeposit { deposit, seen };
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    let mut waiting = waiting_difference(book, 600_000);
-    waiting.book.refused(see_again.clone(), Rule::DifferenceState);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    let mut waiting = waiting_difference(ledger, 600_000);
+    waiting.ledger.refused(see_again.clone(), Rule::DifferenceState);
     waiting.agree(&[FIRST, SECOND]);
     waiting.goes_on();
-    waiting.book.refused(see_again, Rule::DifferenceState);
-    assert_eq!(total(&waiting.book, ETH_ACCOUNT), 1_800_000);
+    waiting.ledger.refused(see_again, Rule::DifferenceState);
+    assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
 }
 
 /// Its money may have been returned, and observers agree again because the deposit is real.
 #[test]
 fn a_withheld_deposit_is_not_credited_after_it_is_undone() {
-    let mut book = check_two_observers(waiting_return());
+    let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    see(&mut book, ether_deposit());
-    agree(&mut book, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    see(&mut ledger, ether_deposit());
+    agree(&mut ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
 /// An institution that demands observers only above a threshold.
-fn observed_over(threshold: Threshold) -> Book {
-    with_observers_in(Book::with_officers(), Scope { over: Some(threshold), ..Scope::default() })
+fn observed_over(threshold: Threshold) -> TestLedger {
+    with_observers_in(
+        TestLedger::with_officers(),
+        Scope { over: Some(threshold), ..Scope::default() },
+    )
 }
 
 #[test]
 fn a_deposit_up_to_the_threshold_is_credited_at_once() {
-    let mut book = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
+    let mut ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
     for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "checking")] {
-        let deposit = see(&mut book, seen(ETH_WALLET, number, units).1);
-        assert_eq!(try_to_credit(&mut book, deposit), expected);
+        let deposit = see(&mut ledger, seen(ETH_WALLET, number, units).1);
+        assert_eq!(try_to_credit(&mut ledger, deposit), expected);
     }
 }
 
 #[test]
 fn the_threshold_counts_only_for_deposits() {
-    let book = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    waiting_difference(book.clone(), 1).still_waits();
-    waiting_failure(book).still_waits();
+    let ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
+    waiting_difference(ledger.clone(), 1).still_waits();
+    waiting_failure(ledger).still_waits();
 }
 
 #[test]
 fn a_wallet_outside_the_scope_needs_no_observers() {
     let scope = Scope { networks: [LTC.network()].into(), ..Scope::default() };
-    let mut book = with_observers_in(Book::with_officers(), scope);
-    let deposit = see(&mut book, ether_deposit());
-    book.refused(ask_to_confirm(&book, ChainFact::Deposit(deposit)), Rule::ObservationInvalid);
-    assert_eq!(try_to_credit(&mut book, deposit), "credited");
-    waiting_failure(book).goes_on();
+    let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
+    let deposit = see(&mut ledger, ether_deposit());
+    ledger.refused(ask_to_confirm(&ledger, ChainFact::Deposit(deposit)), Rule::ObservationInvalid);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    waiting_failure(ledger).goes_on();
 }
 
 #[test]
 fn the_rule_with_the_most_observers_counts() {
     let mut waiting = waiting_deposit();
-    enact(&mut waiting.book, proposal_id(OTHER_PROPOSAL), |policy| {
+    enact(&mut waiting.ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.rules.extend([observer_rule("by-all", 3), observer_rule("by-one", 1)]);
     });
-    assert_eq!(missing_observers(&waiting.book.state, waiting.fact), 3);
+    assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), 3);
 }
 
 /// Other rules about values refuse a transfer whose value is unknown.
 #[test]
 fn the_rule_does_not_concern_the_request_of_a_transfer() {
     let without_price = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
-    for mut book in [observed_book(), without_price] {
-        book.put(book.request(1, ETH_WALLET, 1_000)).unwrap();
-        assert_eq!(transfer_state(&book), "awaiting-approval");
-        book.approve(transfer_proposal(1), &[ANN, BEN]);
-        book.put(book.attempt(1, 1)).unwrap();
-        assert_eq!(book.authorised(1, 1), Ok(()));
+    for mut ledger in [observed_book(), without_price] {
+        ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
+        assert_eq!(transfer_state(&ledger), "awaiting-approval");
+        ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+        ledger.execute(ledger.attempt(1, 1)).unwrap();
+        assert_eq!(ledger.authorised(1, 1), Ok(()));
     }
 }
 
 #[test]
 fn a_deposit_whose_value_is_unknown_needs_observers() {
-    let mut book = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
-    let deposit = see(&mut book, ether_deposit());
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
+    let mut ledger = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
+    let deposit = see(&mut ledger, ether_deposit());
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
 /// Records a deposit that an address of ours has paid with the transaction of transfer 1. Two observers agree.
-fn observe_own_payment(book: &mut Book) -> DepositId {
+fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
     let senders = Some([eth_address()].into());
-    let deposit = see(book, DepositSeen { senders, ..seen(ETH_WALLET, 0x81, 1_000).1 });
-    agree(book, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
+    let deposit = see(ledger, DepositSeen { senders, ..seen(ETH_WALLET, 0x81, 1_000).1 });
+    agree(ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
     deposit
 }
 
 /// It may be gas for a client's address, whose signature the server hides.
 #[test]
 fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
-    let mut book = observed_book();
-    let deposit = observe_own_payment(&mut book);
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
-    let refusal = check_deposit_observed(&book.state, deposit).unwrap_err();
+    let mut ledger = observed_book();
+    let deposit = observe_own_payment(&mut ledger);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
-    book.put(ask_to_confirm(&book, ChainFact::Deposit(deposit))).unwrap();
-    let text = book.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+    ledger.execute(ask_to_confirm(&ledger, ChainFact::Deposit(deposit))).unwrap();
+    let text = ledger.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");
-    book.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
-    assert_eq!(try_to_credit(&mut book, deposit), "credited");
+    ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
 }
 
 /// A log in which transfer 1 pays a deposit address of ours, and is signed.
-pub(crate) fn paid_to_own_address() -> Book {
-    let mut book = with_observers(Book::funded());
+pub(crate) fn paid_to_own_address() -> TestLedger {
+    let mut ledger = with_observers(TestLedger::funded());
     let listed = Destination {
         network: ETH.network(),
         address: eth_address(),
         label: label("client"),
         calls: Vec::new(),
     };
-    enact(&mut book, proposal_id(OTHER_PROPOSAL), |policy| policy.destinations.push(listed));
+    enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| policy.destinations.push(listed));
     let intent = Intent { destination: eth_address(), ..intent(1, ETH_WALLET, 1_000) };
     let proposal = transfer_proposal(1);
-    let expires_at = book.in_an_hour();
-    book.put(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    book.put(signed(1, 1)).unwrap();
-    book
+    let expires_at = ledger.in_an_hour();
+    ledger
+        .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        .unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger
 }
 
 #[test]
 fn a_deposit_from_a_recorded_payment_of_ours_is_credited() {
-    let mut book = paid_to_own_address();
-    let deposit = observe_own_payment(&mut book);
-    assert_eq!(try_to_credit(&mut book, deposit), "credited");
+    let mut ledger = paid_to_own_address();
+    let deposit = observe_own_payment(&mut ledger);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
 }
 
 fn cardano_token() -> Asset {
@@ -688,16 +704,16 @@ fn cardano_token() -> Asset {
 }
 
 /// An institution with observers, whose wallet and account of [`LTC_WALLET`] are on Cardano.
-fn observed_on_cardano() -> Book {
+fn observed_on_cardano() -> TestLedger {
     let network = Network::CARDANO;
-    let mut book = with_observers(Book::founded());
-    enact(&mut book, proposal_id(OTHER_PROPOSAL), |policy| {
+    let mut ledger = with_observers(TestLedger::founded());
+    enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         let id = "native:ab".parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(cardano_token(), token);
         policy.confirmations.insert(network, 1);
     });
-    book.make_key(CeremonyPlan { protocol: Protocol::FrostEd25519, ..frost_plan() }, 0x90);
+    ledger.make_key(CeremonyPlan { protocol: Protocol::FrostEd25519, ..frost_plan() }, 0x90);
     let asset = network.native_asset();
     let wallet = LTC_WALLET;
     for command in [
@@ -705,56 +721,56 @@ fn observed_on_cardano() -> Book {
         Command::CreateWallet { wallet, network, key: FROST_KEY, tier: Tier::Hot, person: MAKER },
         derive(wallet, ltc_address(), Branch::Deposit, 0),
     ] {
-        book.put(command).unwrap();
+        ledger.execute(command).unwrap();
     }
-    book
+    ledger
 }
 
 /// Returns a log with a UTXO whose coins observers have seen, the deposit of these coins, and that of a token in it.
-fn utxo_with_unobserved_token() -> (Book, [DepositId; 2]) {
-    let mut book = observed_on_cardano();
+fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
+    let mut ledger = observed_on_cardano();
     let asset = cardano_token();
     let coins = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
     let place = DepositSeen::place_in(&coins.place, asset);
     let account = AccountId::of(CLIENT, asset);
-    let token_deposit = see(&mut book, DepositSeen { account, asset, place, ..coins.clone() });
-    let coins_deposit = see(&mut book, coins);
-    agree(&mut book, ChainFact::Deposit(coins_deposit), &[FIRST, SECOND]);
-    (book, [coins_deposit, token_deposit])
+    let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..coins.clone() });
+    let coins_deposit = see(&mut ledger, coins);
+    agree(&mut ledger, ChainFact::Deposit(coins_deposit), &[FIRST, SECOND]);
+    (ledger, [coins_deposit, token_deposit])
 }
 
 #[test]
 fn a_utxo_does_not_get_a_token_that_is_called_undone() {
-    let (mut book, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
-    book.put(Command::ReorganiseDeposit { deposit: token_deposit }).unwrap();
-    assert_eq!(try_to_credit(&mut book, coins_deposit), "credited");
-    let funds = &book.state.wallets[&LTC_WALLET].holding().unwrap().funds;
+    let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
+    ledger.execute(Command::ReorganiseDeposit { deposit: token_deposit }).unwrap();
+    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "credited");
+    let funds = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds;
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
 }
 
 /// Otherwise the wallet would get an invented token together with real coins.
 #[test]
 fn coins_wait_until_the_token_in_their_utxo_is_observed() {
-    let (mut book, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
-    assert_eq!(try_to_credit(&mut book, coins_deposit), "checking");
-    agree(&mut book, ChainFact::Deposit(token_deposit), &[FIRST, SECOND]);
+    let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
+    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "checking");
+    agree(&mut ledger, ChainFact::Deposit(token_deposit), &[FIRST, SECOND]);
     for deposit in [coins_deposit, token_deposit] {
-        assert_eq!(try_to_credit(&mut book, deposit), "credited");
+        assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }
 }
 
 #[test]
 fn a_policy_demands_no_more_observers_than_are_enrolled() {
-    let mut book = observed_book();
+    let mut ledger = observed_book();
     let demand = |observers| {
-        policy::propose(&book, proposal_id(OTHER_PROPOSAL), |policy| {
+        policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
             policy.rules.push(observer_rule("by-more", observers));
         })
     };
     let too_many = demand(4);
     let everybody = demand(3);
-    book.refused(too_many, Rule::QuorumUnmeetable);
-    book.put(everybody).unwrap();
+    ledger.refused(too_many, Rule::QuorumUnmeetable);
+    ledger.execute(everybody).unwrap();
 }
 
 #[test]
@@ -762,31 +778,32 @@ fn the_first_policy_can_require_an_observer_in_advance() {
     let mut text = charter();
     text.policy.rules.push(observer_rule("observed", 1));
     text.policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(text, &[ANN, BEN, CAT, DAN]))).unwrap();
-    let to_enroll = |book: &Book| book.state.charter.in_force().unwrap().observers_to_enroll();
-    assert_eq!(to_enroll(&book), 1);
-    let more = policy::propose(&book, proposal_id(OTHER_PROPOSAL), |policy| {
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(text, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let to_enroll =
+        |ledger: &TestLedger| ledger.state.charter.in_force().unwrap().observers_to_enroll();
+    assert_eq!(to_enroll(&ledger), 1);
+    let more = policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.rules.push(observer_rule("by-more", 2));
     });
-    book.refused(more, Rule::QuorumUnmeetable);
-    change(&mut book, 0xd1, PeopleChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
-    assert_eq!(to_enroll(&book), 0);
+    ledger.refused(more, Rule::QuorumUnmeetable);
+    change(&mut ledger, 0xd1, PeopleChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
+    assert_eq!(to_enroll(&ledger), 0);
     let removal = PeopleChange::RemoveMachine { machine: FIRST };
-    book.refused(propose(&book, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
+    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
 }
 
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
-    let mut book = observed_book();
-    change(&mut book, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: THIRD });
+    let mut ledger = observed_book();
+    change(&mut ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: THIRD });
     let removal = PeopleChange::RemoveMachine { machine: SECOND };
-    book.refused(propose(&book, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
+    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
 }
 
 #[test]
 fn an_observer_is_a_machine_that_asks_for_no_payments() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let roles = [Role::Observer].into();
     let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
@@ -797,82 +814,82 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
         ),
         (PeopleChange::EnrolMachine(initiator), Rule::RoleSeparation),
     ] {
-        book.refused(propose(&book, OTHER_PROPOSAL, forbidden.into()), rule);
+        ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
     }
     let compliance_server = machine(FIRST, &[Role::Observer, Role::Compliance]);
-    change(&mut book, OTHER_PROPOSAL, PeopleChange::EnrolMachine(compliance_server));
+    change(&mut ledger, OTHER_PROPOSAL, PeopleChange::EnrolMachine(compliance_server));
 }
 
 /// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.
 #[test]
 fn compliance_cannot_answer_the_check_of_observers() {
-    let mut book = with_observers(book_with_compliance_server());
-    let deposit = see(&mut book, ether_deposit());
+    let mut ledger = with_observers(book_with_compliance_server());
+    let deposit = see(&mut ledger, ether_deposit());
     let about = About::Deposit(deposit);
     let check = Check::Observers(2);
-    let usual = signed_by_server(&book, book.now, about.clone(), Verdict::Clear);
-    let answered = sign_answer(&book, Answered { check: check.clone(), ..usual });
-    book.refused(Command::AnswerCheck(answered), Rule::ClearanceInvalid);
-    book.refused(ask_officers(&book, OFFICERS_PROPOSAL, about, check), Rule::ClearanceInvalid);
-    let by_server = observation(&book, SERVER, &[ChainFact::Deposit(deposit)]);
-    book.refused(Command::Observe(by_server), Rule::RoleMissing);
+    let usual = signed_by_server(&ledger, ledger.now, about.clone(), Verdict::Clear);
+    let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
+    ledger.refused(Command::AnswerCheck(answered), Rule::ClearanceInvalid);
+    ledger.refused(ask_officers(&ledger, OFFICERS_PROPOSAL, about, check), Rule::ClearanceInvalid);
+    let by_server = observation(&ledger, SERVER, &[ChainFact::Deposit(deposit)]);
+    ledger.refused(Command::Observe(by_server), Rule::RoleMissing);
 }
 
 /// A hostile server changes the deposit between two approvals.
 #[test]
 fn officers_confirm_only_the_content_that_was_proposed() {
-    let Waiting { mut book, fact, .. } = waiting_deposit();
+    let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let proposal = proposal_id(OFFICERS_PROPOSAL);
-    book.put(ask_to_confirm(&book, fact)).unwrap();
-    book.approve(proposal, &[ANN]);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    see(&mut book, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
-    let text = book.statement(proposal, BEN, Answer::Approve);
+    ledger.execute(ask_to_confirm(&ledger, fact)).unwrap();
+    ledger.approve(proposal, &[ANN]);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
+    let text = ledger.statement(proposal, BEN, Answer::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
-    book.refused(book.answer(proposal, BEN, Answer::Approve), Rule::ObservationInvalid);
-    assert_eq!(try_to_credit(&mut book, deposit), "checking");
+    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), Rule::ObservationInvalid);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
 #[test]
 fn the_maker_of_a_payment_cannot_confirm_that_it_is_unpaid() {
-    let mut book = observed_book();
+    let mut ledger = observed_book();
     let intent = intent(1, ETH_WALLET, 1_000);
     let proposal = transfer_proposal(1);
-    let expires_at = book.in_an_hour();
-    book.put(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
-    book.approve(proposal, &[BEN, CAT]);
-    book.put(book.attempt(1, 1)).unwrap();
-    book.put(ask_to_confirm(&book, unpaid(1))).unwrap();
-    let by_maker = book.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
-    book.refused(by_maker, Rule::ApproverNotInGroup);
+    let expires_at = ledger.in_an_hour();
+    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    ledger.approve(proposal, &[BEN, CAT]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    ledger.execute(ask_to_confirm(&ledger, unpaid(1))).unwrap();
+    let by_maker = ledger.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+    ledger.refused(by_maker, Rule::ApproverNotInGroup);
 }
 
 /// Returns a log in which a fact of each kind waits for observers, and these facts.
-fn with_each_kind_of_fact() -> (Book, [ChainFact; 4]) {
-    let mut book = waiting_failure(waiting_reserve().book).book;
-    let deposit = see(&mut book, seen(LTC_WALLET, 9, 5_000).1);
-    let difference = find_surplus(&mut book, 5_000);
+fn with_each_kind_of_fact() -> (TestLedger, [ChainFact; 4]) {
+    let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
+    let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
+    let difference = find_surplus(&mut ledger, 5_000);
     let reserve = ChainFact::Reserve { epoch: 1, wallet: ETH_WALLET };
-    (book, [ChainFact::Deposit(deposit), ChainFact::Difference(difference), unpaid(1), reserve])
+    (ledger, [ChainFact::Deposit(deposit), ChainFact::Difference(difference), unpaid(1), reserve])
 }
 
 /// A log in which officers have confirmed a fact, and an observer has signed one of each kind.
-pub(crate) fn everything() -> Book {
-    let (mut book, facts) = with_each_kind_of_fact();
-    let confirmed = ChainFact::Deposit(see(&mut book, seen(LTC_WALLET, 10, 5_000).1));
-    book.put(ask_to_confirm(&book, confirmed)).unwrap();
-    book.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
-    book.put(Command::Observe(observation(&book, FIRST, &facts))).unwrap();
-    book
+pub(crate) fn everything() -> TestLedger {
+    let (mut ledger, facts) = with_each_kind_of_fact();
+    let confirmed = ChainFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
+    ledger.execute(ask_to_confirm(&ledger, confirmed)).unwrap();
+    ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
+    ledger.execute(Command::Observe(observation(&ledger, FIRST, &facts))).unwrap();
+    ledger
 }
 
 /// The facts end otherwise than observers said, so no step uses their agreements up.
 #[test]
 fn no_agreement_stays_after_its_fact_is_over() {
-    let (mut book, facts) = with_each_kind_of_fact();
-    book.put(Command::Observe(observation(&book, FIRST, &facts))).unwrap();
-    assert_eq!(agreed_facts(&book), facts);
+    let (mut ledger, facts) = with_each_kind_of_fact();
+    ledger.execute(Command::Observe(observation(&ledger, FIRST, &facts))).unwrap();
+    assert_eq!(agreed_facts(&ledger), facts);
     let [ChainFact::Deposit(deposit), ChainFact::Difference(difference), ..] = facts else {
         unreachable!()
     };
@@ -884,35 +901,37 @@ fn no_agreement_stays_after_its_fact_is_over() {
         confirm(1, 1, 1_000, None),
         Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason }),
     ] {
-        let before = agreed_facts(&book).len();
-        book.put(ending).unwrap();
-        assert_eq!(agreed_facts(&book).len() + 1, before);
+        let before = agreed_facts(&ledger).len();
+        ledger.execute(ending).unwrap();
+        assert_eq!(agreed_facts(&ledger).len() + 1, before);
     }
 }
 
 #[test]
 fn no_agreement_stays_after_a_proof_of_reserves_is_sealed() {
-    let mut book = check_two_observers(waiting_reserve());
-    book.put(Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: OLA }).unwrap();
-    assert_eq!(agreed_facts(&book), []);
+    let mut ledger = check_two_observers(waiting_reserve());
+    ledger
+        .execute(Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: OLA })
+        .unwrap();
+    assert_eq!(agreed_facts(&ledger), []);
 }
 
 #[test]
 fn observers_and_officers_sign_whole_texts() {
-    let (book, facts) = with_each_kind_of_fact();
-    let text = observation_text(&book, LOG, &unsigned(FIRST, book.now), &facts);
+    let (ledger, facts) = with_each_kind_of_fact();
+    let text = observation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("observation.v1.txt", &text);
     for (kind, fact) in ["deposit", "difference", "unpaid"].into_iter().zip(facts) {
-        let mut proposed = book.clone();
-        proposed.put(ask_to_confirm(&book, fact)).unwrap();
+        let mut proposed = ledger.clone();
+        proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
         let approval = proposed.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);
     }
 }
 
 /// Returns the bytes of the newest entry and its payload, if this actor wrote it.
-fn newest_entry_bytes(book: &Book, actor: Actor) -> usize {
-    let recorded = book.history.last().unwrap();
+fn newest_entry_bytes(ledger: &TestLedger, actor: Actor) -> usize {
+    let recorded = ledger.history.last().unwrap();
     let actor_name = actor.to_string();
     let header = EntryRef {
         position: recorded.head.position,
@@ -925,31 +944,31 @@ fn newest_entry_bytes(book: &Book, actor: Actor) -> usize {
     header.encode().unwrap().len() + payload.len()
 }
 
-fn state_bytes(book: &Book) -> usize {
-    serde_json::to_vec(&book.state).unwrap().len()
+fn state_bytes(ledger: &TestLedger) -> usize {
+    serde_json::to_vec(&ledger.state).unwrap().len()
 }
 
 /// Records so many deposits, and returns their facts.
-fn see_many(book: &mut Book, count: usize) -> Vec<ChainFact> {
-    let see_next = |number: u8| ChainFact::Deposit(see(book, seen(ETH_WALLET, number, 5_000).1));
+fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<ChainFact> {
+    let see_next = |number: u8| ChainFact::Deposit(see(ledger, seen(ETH_WALLET, number, 5_000).1));
     (10..).take(count).map(see_next).collect()
 }
 
 /// Run it with `--nocapture` to see the numbers. The state is measured as JSON, as a snapshot has it.
 #[test]
 fn observations_take_little_of_the_log_and_the_state() {
-    let matured = newest_entry_bytes(&waiting_deposit().book, Actor::Watcher);
+    let matured = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
     println!("an entry with deposit.matured: {matured} bytes");
     assert!(matured <= 800);
     for count in [1, 6, 100] {
-        let mut book = observed_book();
-        let facts = see_many(&mut book, count);
-        let state_before = state_bytes(&book);
+        let mut ledger = observed_book();
+        let facts = see_many(&mut ledger, count);
+        let state_before = state_bytes(&ledger);
         for observer in [FIRST, SECOND] {
-            book.put(Command::Observe(observation(&book, observer, &facts))).unwrap();
+            ledger.execute(Command::Observe(observation(&ledger, observer, &facts))).unwrap();
         }
-        let logged = newest_entry_bytes(&book, Actor::Person(SECOND));
-        let kept = state_bytes(&book) - state_before;
+        let logged = newest_entry_bytes(&ledger, Actor::Person(SECOND));
+        let kept = state_bytes(&ledger) - state_before;
         println!("an observation of {count} deposits: {logged} bytes");
         println!("  the state for two such observations: {} bytes a deposit", kept / count);
         assert!(logged <= 1_200 + 150 * count);

@@ -1,6 +1,6 @@
 //! One officer can stop things at once, but only a quorum can release them.
 
-use crate::{book::*, institution::*, names::*};
+use crate::{institution::*, ledger::*, names::*};
 use strongroom_domain::{
     Command, Event, FreezeId, KeyId, ProposalId, Rule, decide,
     freeze::{self, FreezeEvent, FreezeScope},
@@ -19,9 +19,9 @@ fn freeze(n: u8, scope: FreezeScope) -> Command {
     Command::Freeze(freeze::Set { freeze: freeze_id(n), scope, person: OLA, reason })
 }
 
-fn ask(book: &Book, n: u8, subject: Subject) -> (ProposalId, Command) {
+fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::from_u128(0xa0 + u128::from(n)));
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
 }
 
@@ -37,15 +37,15 @@ fn halt(key: KeyId) -> Command {
 
 #[test]
 fn a_freeze_stops_requests_and_attempts_and_signers() {
-    let mut book = Book::with_officers();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.start_signing(2, LTC_WALLET, 1_000);
-    book.authorised(2, 1).unwrap();
-    book.put(freeze(1, FreezeScope::Everything)).unwrap();
-    book.refused(book.request(3, LTC_WALLET, 1_000), Rule::Frozen);
-    book.refused(book.attempt(1, 1), Rule::Frozen);
+    let mut ledger = TestLedger::with_officers();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.start_signing(2, LTC_WALLET, 1_000);
+    ledger.authorised(2, 1).unwrap();
+    ledger.execute(freeze(1, FreezeScope::Everything)).unwrap();
+    ledger.refused(ledger.request(3, LTC_WALLET, 1_000), Rule::Frozen);
+    ledger.refused(ledger.attempt(1, 1), Rule::Frozen);
     // One entry later, signers refuse what was authorised before.
-    assert_eq!(book.authorised(2, 1).unwrap_err().rule, Rule::Frozen);
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::Frozen);
 }
 
 #[test]
@@ -62,10 +62,10 @@ fn a_freeze_covers_what_it_names_and_nothing_else() {
             true,
         ),
     ] {
-        let mut book = Book::with_officers();
-        book.put(freeze(1, scope.clone())).unwrap();
+        let mut ledger = TestLedger::with_officers();
+        ledger.execute(freeze(1, scope.clone())).unwrap();
         for (n, wallet, frozen) in [(1, LTC_WALLET, ltc), (2, ETH_WALLET, eth)] {
-            let outcome = book.put(book.request(n, wallet, 1_000));
+            let outcome = ledger.execute(ledger.request(n, wallet, 1_000));
             assert_eq!(outcome.is_err(), frozen, "{scope}: {outcome:?}");
         }
     }
@@ -73,40 +73,40 @@ fn a_freeze_covers_what_it_names_and_nothing_else() {
 
 #[test]
 fn only_an_officer_freezes_and_only_what_exists() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for person in [MAKER, ANN, ADA] {
         let reason = "reason".to_owned();
         let scope = FreezeScope::Everything;
         let set = freeze::Set { freeze: freeze_id(1), scope, person, reason };
-        book.refused(Command::Freeze(set), Rule::RoleMissing);
+        ledger.refused(Command::Freeze(set), Rule::RoleMissing);
     }
     let nobody = FreezeScope::Client(strongroom_domain::ClientId(Uuid::from_u128(0x99)));
-    book.refused(freeze(1, nobody), Rule::AccountState);
+    ledger.refused(freeze(1, nobody), Rule::AccountState);
     let nothing = FreezeScope::Wallet(strongroom_domain::WalletId(Uuid::from_u128(0x99)));
-    book.refused(freeze(1, nothing), Rule::WalletState);
+    ledger.refused(freeze(1, nothing), Rule::WalletState);
 }
 
 /// There can be a million, and a freeze must take effect at once.
 #[test]
 fn a_client_is_frozen_without_a_look_at_all_accounts() {
-    let book = Book::with_officers();
-    let mut state = book.state.clone();
+    let ledger = TestLedger::with_officers();
+    let mut state = ledger.state.clone();
     state.accounts.clear();
-    decide(&state, freeze(1, FreezeScope::Client(CLIENT)), book.now).unwrap();
+    decide(&state, freeze(1, FreezeScope::Client(CLIENT)), ledger.now).unwrap();
 }
 
 #[test]
 fn a_quorum_lifts_a_freeze_and_payments_continue() {
-    let mut book = Book::with_officers();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(freeze(1, FreezeScope::Wallet(LTC_WALLET))).unwrap();
-    let (proposal, ask) = ask(&book, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    book.put(ask).unwrap();
-    book.approve(proposal, &[ANN]);
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::Frozen);
-    book.approve(proposal, &[BEN]);
-    book.authorised(1, 1).unwrap();
-    let mut events = book.history.iter().flat_map(|recorded| &recorded.events);
+    let mut ledger = TestLedger::with_officers();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(freeze(1, FreezeScope::Wallet(LTC_WALLET))).unwrap();
+    let (proposal, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.execute(ask).unwrap();
+    ledger.approve(proposal, &[ANN]);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::Frozen);
+    ledger.approve(proposal, &[BEN]);
+    ledger.authorised(1, 1).unwrap();
+    let mut events = ledger.history.iter().flat_map(|recorded| &recorded.events);
     let lifted = events.any(|(_, event)| {
         matches!(event, Event::Freeze(FreezeEvent::Lifted(lifted)) if lifted.proposal == proposal)
     });
@@ -114,96 +114,97 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
 }
 
 /// An institution with three freezes, and an open proposal to lift the first two.
-fn asked_to_lift_two() -> (Book, ProposalId) {
-    let mut book = Book::with_officers();
-    book.put(freeze(1, FreezeScope::Client(CLIENT))).unwrap();
-    book.put(freeze(2, FreezeScope::Wallet(LTC_WALLET))).unwrap();
-    book.put(freeze(3, FreezeScope::Wallet(ETH_WALLET))).unwrap();
-    let (proposal, ask) = ask(&book, 1, Unfreeze { freezes: [1, 2].map(freeze_id).into() }.into());
-    book.put(ask).unwrap();
-    (book, proposal)
+fn asked_to_lift_two() -> (TestLedger, ProposalId) {
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(freeze(1, FreezeScope::Client(CLIENT))).unwrap();
+    ledger.execute(freeze(2, FreezeScope::Wallet(LTC_WALLET))).unwrap();
+    ledger.execute(freeze(3, FreezeScope::Wallet(ETH_WALLET))).unwrap();
+    let (proposal, ask) =
+        ask(&ledger, 1, Unfreeze { freezes: [1, 2].map(freeze_id).into() }.into());
+    ledger.execute(ask).unwrap();
+    (ledger, proposal)
 }
 
-fn in_force(book: &Book) -> Vec<FreezeId> {
-    book.state.freezes.standing().map(|(id, _)| id).collect()
+fn in_force(ledger: &TestLedger) -> Vec<FreezeId> {
+    ledger.state.freezes.standing().map(|(id, _)| id).collect()
 }
 
 #[test]
 fn one_proposal_lifts_exactly_the_freezes_that_approvers_read() {
-    let (mut book, proposal) = asked_to_lift_two();
-    let text = book.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
+    let (mut ledger, proposal) = asked_to_lift_two();
+    let text = ledger.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
     for shown in [freeze_id(1).0, CLIENT.0, freeze_id(2).0, LTC_WALLET.0] {
         assert!(text.contains(&shown.to_string()), "{shown} is missing from:\n{text}");
     }
-    book.approve(proposal, &[ANN, BEN]);
-    assert_eq!(in_force(&book), [freeze_id(3)]);
+    ledger.approve(proposal, &[ANN, BEN]);
+    assert_eq!(in_force(&ledger), [freeze_id(3)]);
 }
 
 #[test]
 fn a_freeze_that_was_lifted_meanwhile_does_not_block_the_others() {
-    let (mut book, both) = asked_to_lift_two();
-    let (first, ask) = ask(&book, 2, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    book.put(ask).unwrap();
-    book.approve(first, &[ANN, BEN]);
-    book.approve(both, &[ANN, BEN]);
-    assert_eq!(in_force(&book), [freeze_id(3)]);
+    let (mut ledger, both) = asked_to_lift_two();
+    let (first, ask) = ask(&ledger, 2, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.execute(ask).unwrap();
+    ledger.approve(first, &[ANN, BEN]);
+    ledger.approve(both, &[ANN, BEN]);
+    assert_eq!(in_force(&ledger), [freeze_id(3)]);
 }
 
 #[test]
 fn a_proposal_lifts_a_bounded_number_of_freezes() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for count in [0, Unfreeze::MAX_FREEZES + 1] {
         let freezes = (0..).map(|n| FreezeId(Uuid::from_u128(n))).take(count).collect();
-        let (_, ask) = ask(&book, 1, Unfreeze { freezes }.into());
-        book.refused(ask, Rule::CountLimit);
+        let (_, ask) = ask(&ledger, 1, Unfreeze { freezes }.into());
+        ledger.refused(ask, Rule::CountLimit);
     }
 }
 
 #[test]
 fn only_an_existing_freeze_can_be_lifted() {
-    let mut book = Book::with_officers();
-    let (_, ask) = ask(&book, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    book.refused(ask, Rule::FreezeState);
+    let mut ledger = TestLedger::with_officers();
+    let (_, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    ledger.refused(ask, Rule::FreezeState);
 }
 
 #[test]
 fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
-    let mut book = Book::with_officers();
-    let request = book.request(1, LTC_WALLET, 1_000);
-    book.put(request).unwrap();
-    book.approve_transfer(2, LTC_WALLET, 1_000);
-    book.start_signing(3, LTC_WALLET, 1_000);
+    let mut ledger = TestLedger::with_officers();
+    let request = ledger.request(1, LTC_WALLET, 1_000);
+    ledger.execute(request).unwrap();
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
+    ledger.start_signing(3, LTC_WALLET, 1_000);
     for n in [1, 2] {
-        book.put(stop(n)).unwrap();
-        assert_eq!(book.state.transfers[&transfer(n)].name(), "stopped");
-        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "voided");
+        ledger.execute(stop(n)).unwrap();
+        assert_eq!(ledger.state.transfers[&transfer(n)].name(), "stopped");
+        assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "voided");
     }
-    book.refused(stop(3), Rule::TransferState);
-    book.refused(stop(1), Rule::TransferState);
-    let held = book.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
+    ledger.refused(stop(3), Rule::TransferState);
+    ledger.refused(stop(1), Rule::TransferState);
+    let held = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
     assert_eq!(held, 1, "what was stopped holds nothing");
 }
 
 #[test]
 fn only_an_officer_stops_a_transfer() {
-    let mut book = Book::with_officers();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
+    let mut ledger = TestLedger::with_officers();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let stopped = Stopped { person: MAKER, reason: "mine".to_owned() };
     let command = Command::StopTransfer { transfer: transfer(1), stopped };
-    book.refused(command, Rule::RoleMissing);
+    ledger.refused(command, Rule::RoleMissing);
 }
 
 #[test]
 fn an_officer_halts_a_key_and_a_quorum_releases_it() {
-    let mut book = Book::with_officers();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(halt(FROST_KEY)).unwrap();
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::SignerKey);
-    let (proposal, ask) = ask(&book, 1, ReleaseKey { key: FROST_KEY }.into());
-    book.put(ask).unwrap();
-    book.approve(proposal, &[ANN, BEN]);
-    book.authorised(1, 1).unwrap();
-    book.refused(
+    let mut ledger = TestLedger::with_officers();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(halt(FROST_KEY)).unwrap();
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerKey);
+    let (proposal, ask) = ask(&ledger, 1, ReleaseKey { key: FROST_KEY }.into());
+    ledger.execute(ask).unwrap();
+    ledger.approve(proposal, &[ANN, BEN]);
+    ledger.authorised(1, 1).unwrap();
+    ledger.refused(
         Command::HaltKey {
             key: FROST_KEY,
             halted: Halted { person: ANN, reason: "no officer".to_owned() },

@@ -2,9 +2,9 @@
 //! within a limit over time. `stuck.rs` shows that a payment which expires can't use such a limit again.
 
 use crate::{
-    book::*,
     commands::*,
     forgetting::{forget, pay},
+    ledger::*,
     names::*,
     policy,
 };
@@ -28,34 +28,34 @@ fn with_reference(intent: Intent, text: &str, day: Date) -> Intent {
 }
 
 /// Today's order `payout-1`, in LTC.
-fn order(book: &Book) -> Intent {
-    with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::of(book.now))
+fn order(ledger: &TestLedger) -> Intent {
+    with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::of(ledger.now))
 }
 
 /// Today's order `n`, for 1 000 of the client's ether, to an address that no other order has.
-pub(crate) fn to_new_address(book: &Book, n: u32) -> Intent {
+pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
     let payout = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
-    with_reference(payout, &format!("payout-{n}"), Date::of(book.now))
+    with_reference(payout, &format!("payout-{n}"), Date::of(ledger.now))
 }
 
 /// The request whose proposal is [`transfer_proposal`] `n`.
-fn request(book: &Book, n: u8, intent: Intent) -> Command {
+fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
-    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at: book.in_an_hour() }
+    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at: ledger.in_an_hour() }
 }
 
 /// Requests a transfer, and returns its state.
-fn outcome(book: &mut Book, n: u8, intent: Intent) -> &'static str {
+fn outcome(ledger: &mut TestLedger, n: u8, intent: Intent) -> &'static str {
     let id = intent.transfer;
-    book.put(request(book, n, intent)).unwrap();
-    book.state.transfers[&id].name()
+    ledger.execute(request(ledger, n, intent)).unwrap();
+    ledger.state.transfers[&id].name()
 }
 
 /// Requests a transfer, and returns what approvers read.
-fn statement_about(book: &mut Book, n: u8, intent: Intent) -> String {
-    book.put(request(book, n, intent)).unwrap();
-    book.statement(transfer_proposal(n), BEN, Answer::Approve)
+fn statement_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
+    ledger.execute(request(ledger, n, intent)).unwrap();
+    ledger.statement(transfer_proposal(n), BEN, Answer::Approve)
 }
 
 fn list_anybody(policy: &mut Policy, asset: Asset) {
@@ -75,32 +75,32 @@ fn limit(policy: &mut Policy, id: &str, asset: Asset, per: LimitPer) {
 }
 
 /// An institution whose wallets have been allowed to pay 50 000 a day to anybody since yesterday.
-pub(crate) fn paying_anybody() -> Book {
-    let mut book = Book::funded();
-    policy::enact(&mut book, POLICY_PROPOSAL, |policy| {
+pub(crate) fn paying_anybody() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    policy::enact(&mut ledger, POLICY_PROPOSAL, |policy| {
         for (id, asset) in [("a-day-ltc", LTC), ("a-day-eth", ETH)] {
             list_anybody(policy, asset);
             limit(policy, id, asset, LimitPer::Wallet);
         }
     });
-    book.wait(DAY_S);
-    book
+    ledger.wait(DAY_S);
+    ledger
 }
 
 /// The same institution, which has paid order 1.
-pub(crate) fn paid_to_new_address() -> Book {
-    let mut book = paying_anybody();
-    let payout = to_new_address(&book, 1);
-    pay(&mut book, payout);
-    book
+pub(crate) fn paid_to_new_address() -> TestLedger {
+    let mut ledger = paying_anybody();
+    let payout = to_new_address(&ledger, 1);
+    pay(&mut ledger, payout);
+    ledger
 }
 
 /// The id was computed without this code. It must never change, or an order could be paid twice.
 #[test]
 fn approvers_read_the_reference_and_the_id_that_follows() {
-    let mut book = Book::funded();
-    let payout = order(&book);
-    let text = statement_about(&mut book, 1, payout);
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
+    let text = statement_about(&mut ledger, 1, payout);
     let lines = "\nReference:    \"payout-1\"\nOrdered on:   2026-11-22\n\
                  Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
     assert!(text.contains(lines), "{text}");
@@ -108,136 +108,140 @@ fn approvers_read_the_reference_and_the_id_that_follows() {
 
 #[test]
 fn a_reference_is_used_once() {
-    let mut book = Book::funded();
-    let payout = order(&book);
-    assert_eq!(outcome(&mut book, 1, payout.clone()), "awaiting-approval");
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
+    assert_eq!(outcome(&mut ledger, 1, payout.clone()), "awaiting-approval");
     let other_amount = Intent { amount: Amount::new(2_000), ..payout.clone() };
-    book.refused(request(&book, 2, other_amount), Rule::IdTaken);
-    book.put(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER }).unwrap();
-    book.refused(request(&book, 2, payout), Rule::IdTaken);
+    ledger.refused(request(&ledger, 2, other_amount), Rule::IdTaken);
+    ledger
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .unwrap();
+    ledger.refused(request(&ledger, 2, payout), Rule::IdTaken);
 }
 
 #[test]
 fn a_request_that_the_policy_refuses_uses_up_its_reference() {
-    let mut book = Book::funded();
-    let payout = order(&book);
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
     let to_stranger = Intent { destination: address("rltc1qstranger"), ..payout.clone() };
-    assert_eq!(outcome(&mut book, 1, to_stranger), "refused");
-    book.refused(request(&book, 2, payout), Rule::IdTaken);
+    assert_eq!(outcome(&mut ledger, 1, to_stranger), "refused");
+    ledger.refused(request(&ledger, 2, payout), Rule::IdTaken);
 }
 
 #[test]
 fn a_request_that_is_not_recorded_keeps_its_reference() {
-    let mut book = Book::funded();
-    let payout = order(&book);
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
     let uncovered = Intent { amount: Amount::new(1_800_000), ..payout.clone() };
-    book.refused(request(&book, 1, uncovered), Rule::AccountOverdraw);
-    assert_eq!(outcome(&mut book, 1, payout), "awaiting-approval");
+    ledger.refused(request(&ledger, 1, uncovered), Rule::AccountOverdraw);
+    assert_eq!(outcome(&mut ledger, 1, payout), "awaiting-approval");
 }
 
 #[test]
 fn a_forgotten_order_cannot_be_requested_again() {
-    let mut book = Book::funded();
-    let payout = order(&book);
-    book.put(request(&book, 1, payout.clone())).unwrap();
-    book.put(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER }).unwrap();
-    forget(&mut book);
-    assert!(book.state.transfers.is_empty());
-    book.refused(request(&book, 2, payout), Rule::IdDate);
-    let of_today = order(&book);
-    assert_eq!(outcome(&mut book, 2, of_today), "awaiting-approval");
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
+    ledger.execute(request(&ledger, 1, payout.clone())).unwrap();
+    ledger
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .unwrap();
+    forget(&mut ledger);
+    assert!(ledger.state.transfers.is_empty());
+    ledger.refused(request(&ledger, 2, payout), Rule::IdDate);
+    let of_today = order(&ledger);
+    assert_eq!(outcome(&mut ledger, 2, of_today), "awaiting-approval");
 }
 
 #[test]
 fn an_order_cannot_have_another_id() {
-    let mut book = Book::funded();
-    let payout = order(&book);
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
     let a_millisecond_later = TransferId(Uuid::from_u128(payout.transfer.0.as_u128() + (1 << 80)));
     for transfer in [transfer(1), a_millisecond_later] {
-        book.refused(request(&book, 1, Intent { transfer, ..payout.clone() }), Rule::Reference);
+        ledger.refused(request(&ledger, 1, Intent { transfer, ..payout.clone() }), Rule::Reference);
     }
 }
 
 #[test]
 fn no_other_payment_can_have_the_id_of_an_order() {
-    let mut book = Book::funded();
-    let payout = order(&book);
+    let mut ledger = TestLedger::funded();
+    let payout = order(&ledger);
     let other_account = intent(1, ETH_WALLET, 1_000);
     for other in [
         Intent { reference: None, ..payout.clone() },
         Intent { reference: Some(label("payout-2")), ..payout.clone() },
         Intent { transfer: payout.transfer, reference: payout.reference.clone(), ..other_account },
     ] {
-        book.refused(request(&book, 1, other), Rule::Reference);
+        ledger.refused(request(&ledger, 1, other), Rule::Reference);
     }
 }
 
 #[test]
 fn another_account_or_day_can_have_the_same_reference() {
-    let mut book = Book::funded();
-    let now = book.now;
+    let mut ledger = TestLedger::funded();
+    let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
         let day = Date::of(now.plus_seconds(days * DAY_S));
         with_reference(intent(1, wallet, 1_000), "payout-1", day)
     };
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
-        assert_eq!(outcome(&mut book, n, ordered_in(days, wallet)), "awaiting-approval");
+        assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");
     }
-    book.refused(request(&book, 4, ordered_in(2, LTC_WALLET)), Rule::IdDate);
+    ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), Rule::IdDate);
 }
 
 #[test]
 fn a_move_between_our_wallets_has_no_reference() {
-    let mut book = Book::funded();
-    let intent = order(&book);
+    let mut ledger = TestLedger::funded();
+    let intent = order(&ledger);
     let to = LTC_WALLET;
     let internal =
         Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
     let requested = MoveRequested { intent: intent.clone(), internal };
-    book.refused(Command::RequestMove(requested), Rule::Reference);
+    ledger.refused(Command::RequestMove(requested), Rule::Reference);
     let proposal = transfer_proposal(1);
-    let expires_at = book.in_an_hour();
-    book.refused(Command::RequestRefill { intent, to, proposal, expires_at }, Rule::Reference);
+    let expires_at = ledger.in_an_hour();
+    ledger.refused(Command::RequestRefill { intent, to, proposal, expires_at }, Rule::Reference);
 }
 
 #[test]
 fn anybody_can_be_paid_up_to_the_wallets_limit() {
     for (wallet, prefix) in [(LTC_WALLET, "rltc1qnew"), (ETH_WALLET, "0xNew")] {
-        let mut book = paying_anybody();
+        let mut ledger = paying_anybody();
         let payout = |n: u8, amount| {
             let destination = address(&format!("{prefix}{n}"));
             Intent { destination, ..intent(n, wallet, amount) }
         };
-        book.put(request(&book, 1, payout(1, 30_000))).unwrap();
-        book.approve(transfer_proposal(1), &[ANN, BEN]);
-        book.put(book.attempt(1, 1)).unwrap();
-        assert_eq!(book.authorised(1, 1), Ok(()));
-        assert_eq!(outcome(&mut book, 2, payout(2, 20_001)), "refused");
-        assert_eq!(outcome(&mut book, 3, payout(3, 20_000)), "awaiting-approval");
+        ledger.execute(request(&ledger, 1, payout(1, 30_000))).unwrap();
+        ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+        ledger.execute(ledger.attempt(1, 1)).unwrap();
+        assert_eq!(ledger.authorised(1, 1), Ok(()));
+        assert_eq!(outcome(&mut ledger, 2, payout(2, 20_001)), "refused");
+        assert_eq!(outcome(&mut ledger, 3, payout(3, 20_000)), "awaiting-approval");
     }
 }
 
 /// A thief has any number of addresses, and can open any number of clients.
 #[test]
 fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for limited_per in [None, Some(LimitPer::Destination), Some(LimitPer::Client)] {
-        let proposal = policy::propose(&book, POLICY_PROPOSAL, |policy| {
+        let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {
             list_anybody(policy, LTC);
             if let Some(per) = limited_per {
                 limit(policy, "a-day", LTC, per);
             }
         });
-        book.refused(proposal, Rule::PolicyInvalid);
+        ledger.refused(proposal, Rule::PolicyInvalid);
     }
 }
 
 #[test]
 fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
-    let mut book = paid_to_new_address();
-    let first_payment = to_new_address(&book, 2);
-    let destination = to_new_address(&book, 1).destination;
-    let second_payment = Intent { destination, ..to_new_address(&book, 3) };
+    let mut ledger = paid_to_new_address();
+    let first_payment = to_new_address(&ledger, 2);
+    let destination = to_new_address(&ledger, 1).destination;
+    let second_payment = Intent { destination, ..to_new_address(&ledger, 3) };
     for (n, payout, line) in [
         (2, first_payment, "\nUNUSUAL:      nothing was ever paid to this destination\n"),
         (
@@ -246,7 +250,7 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
             "\nUNUSUAL:      no quorum had listed this destination when it was paid",
         ),
     ] {
-        let text = statement_about(&mut book, n, payout);
+        let text = statement_about(&mut ledger, n, payout);
         assert!(text.contains("\nKnown as:     clients\n") && text.contains(line), "{text}");
     }
 }
@@ -258,10 +262,10 @@ fn call_off(person: PersonId) -> Command {
 /// It may wait because its fee cap is too low.
 #[test]
 fn only_its_maker_calls_off_an_approved_payment() {
-    let mut book = Book::funded();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.refused(call_off(ANN), Rule::NotTheMaker);
-    let events = book.put(call_off(MAKER)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.refused(call_off(ANN), Rule::NotTheMaker);
+    let events = ledger.execute(call_off(MAKER)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
     assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
 }
@@ -269,7 +273,7 @@ fn only_its_maker_calls_off_an_approved_payment() {
 /// A signature may exist that the log lacks.
 #[test]
 fn a_payment_with_an_attempt_cannot_be_called_off() {
-    let mut book = Book::funded();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.refused(call_off(MAKER), Rule::TransferState);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.refused(call_off(MAKER), Rule::TransferState);
 }

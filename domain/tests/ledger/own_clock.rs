@@ -2,7 +2,7 @@
 //! spread its requests over many days, and stay within every limit. If a request reached a signer
 //! late, the signer also judges it as if it had been made when it arrived. This can only refuse more.
 
-use crate::{book::*, institution::*, names::*};
+use crate::{institution::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Command, Rule, Timestamp,
     policy::{Day, Delay, Demand, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
@@ -11,27 +11,28 @@ use strongroom_domain::{
 
 const DAY: u64 = 86_400;
 
-fn book_with_rule(rule: PolicyRule) -> Book {
+fn book_with_rule(rule: PolicyRule) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.push(rule);
     charter.governance.policy = quorum(3, "treasury");
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    book.create_wallets().fund()
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    ledger.create_wallets().fund()
 }
 
 /// Returns the rule by which a signer refuses transfer `n`, besides the other requests in `late`.
 /// `arrived_at` is `None` if this request wasn't late.
-fn refusal(book: &Book, n: u8, arrived_at: Option<Timestamp>, late: &Late) -> Option<Rule> {
-    book.audited
+fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &Late) -> Option<Rule> {
+    ledger
+        .audited
         .demand_by_own_clock(transfer(n), arrived_at, late)
         .err()
         .map(|refusal| refusal.rule)
 }
 
 /// Notes that a transfer existed for certain only since `from`.
-fn note(late: &mut Late, book: &Book, n: u8, from: Timestamp) {
-    let request = book.state.transfers[&transfer(n)].request().unwrap();
+fn note(late: &mut Late, ledger: &TestLedger, n: u8, from: Timestamp) {
+    let request = ledger.state.transfers[&transfer(n)].request().unwrap();
     let intent = request.intent.clone();
     let time = request.at.unwrap();
     let client = request.client.unwrap();
@@ -47,58 +48,63 @@ fn note(late: &mut Late, book: &Book, n: u8, from: Timestamp) {
         amount: intent.amount,
         value: None,
     };
-    late.note(&book.state.usage, requested, Sight { position: n.into(), dated: time, from }, from);
+    late.note(
+        &ledger.state.usage,
+        requested,
+        Sight { position: n.into(), dated: time, from },
+        from,
+    );
 }
 
 /// Their dates don't matter.
 #[test]
 fn requests_that_arrive_together_count_in_one_window() {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
-    let mut book =
+    let mut ledger =
         book_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max }));
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.wait(DAY + 3_600);
-    book.start_signing(2, LTC_WALLET, 1_000);
-    book.authorised(2, 1).unwrap();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.wait(DAY + 3_600);
+    ledger.start_signing(2, LTC_WALLET, 1_000);
+    ledger.authorised(2, 1).unwrap();
     let mut late = Late::default();
-    let now = book.now;
-    assert_eq!(refusal(&book, 2, None, &late), None);
+    let now = ledger.now;
+    assert_eq!(refusal(&ledger, 2, None, &late), None);
     for n in [1, 2] {
-        note(&mut late, &book, n, now);
+        note(&mut late, &ledger, n, now);
     }
-    assert_eq!(refusal(&book, 1, Some(now), &late), None, "it was the first");
-    assert_eq!(refusal(&book, 2, Some(now), &late), Some(Rule::SignerClock));
+    assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "it was the first");
+    assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(Rule::SignerClock));
     // The same if only the one before arrived late.
     let mut only_first = Late::default();
-    note(&mut only_first, &book, 1, now);
-    assert_eq!(refusal(&book, 2, None, &only_first), Some(Rule::SignerClock));
+    note(&mut only_first, &ledger, 1, now);
+    assert_eq!(refusal(&ledger, 2, None, &only_first), Some(Rule::SignerClock));
     // A window later it doesn't count any more.
-    assert_eq!(refusal(&book, 2, Some(now.plus_seconds(DAY)), &only_first), None);
+    assert_eq!(refusal(&ledger, 2, Some(now.plus_seconds(DAY)), &only_first), None);
 }
 
 #[test]
 fn a_late_request_is_judged_at_the_time_when_it_arrived() {
     // Every minute of the day but the last.
     let hours = Demand::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
-    let mut book = book_with_rule(rule("hours", hours));
-    book.start_signing(1, LTC_WALLET, 1_000);
+    let mut ledger = book_with_rule(rule("hours", hours));
+    ledger.start_signing(1, LTC_WALLET, 1_000);
     let midnight =
-        Timestamp::from_micros((book.now.micros() / 86_400_000_000 + 1) * 86_400_000_000);
+        Timestamp::from_micros((ledger.now.micros() / 86_400_000_000 + 1) * 86_400_000_000);
     let last_minute = Timestamp::from_micros(midnight.micros() - 1);
-    assert_eq!(refusal(&book, 1, Some(midnight), &Late::default()), None);
-    let refused = refusal(&book, 1, Some(last_minute), &Late::default());
+    assert_eq!(refusal(&ledger, 1, Some(midnight), &Late::default()), None);
+    let refused = refusal(&ledger, 1, Some(last_minute), &Late::default());
     assert_eq!(refused, Some(Rule::SignerClock));
 }
 
 #[test]
 fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
-    let mut book = book_with_rule(rule("all-wait", Delay { seconds: 60 }));
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.wait(60);
-    let command = book.attempt(1, 1);
-    book.put(command).unwrap();
+    let mut ledger = book_with_rule(rule("all-wait", Delay { seconds: 60 }));
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.wait(60);
+    let command = ledger.attempt(1, 1);
+    ledger.execute(command).unwrap();
     let late = Late::default();
-    let waits = |arrived_at| book.audited.demand_by_own_clock(transfer(1), arrived_at, &late);
+    let waits = |arrived_at| ledger.audited.demand_by_own_clock(transfer(1), arrived_at, &late);
     assert_eq!(waits(None), Ok(0), "its date is taken on trust");
-    assert_eq!(waits(Some(book.now)), Ok(60));
+    assert_eq!(waits(Some(ledger.now)), Ok(60));
 }

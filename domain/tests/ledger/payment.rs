@@ -1,6 +1,6 @@
 //! A transfer, from the request to the chain, and everything that can stop it.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Bytes, Command, Event, Head, Intent, Network, ProposalId, Rule, Timestamp,
     account::LedgerAccount,
@@ -9,236 +9,256 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-fn available(book: &Book) -> u128 {
-    book.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
+fn available(ledger: &TestLedger) -> u128 {
+    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
 }
 
-fn status(book: &Book, n: u8) -> &'static str {
-    book.state.transfers[&transfer(n)].name()
+fn status(ledger: &TestLedger, n: u8) -> &'static str {
+    ledger.state.transfers[&transfer(n)].name()
 }
 
-fn with_intent(book: &Book, n: u8, change: impl FnOnce(&mut strongroom_domain::Intent)) -> Command {
+fn with_intent(
+    ledger: &TestLedger,
+    n: u8,
+    change: impl FnOnce(&mut strongroom_domain::Intent),
+) -> Command {
     let mut intent = intent(n, LTC_WALLET, 1_000);
     change(&mut intent);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
 }
 
 #[test]
 fn the_institution_pays_what_optimism_takes_above_the_fee_cap() {
     for (mut end, left) in [(confirm(1, 1, 5_000, None), 594_000), (fail_on_chain(1, 1), 599_000)] {
-        let mut book = Book::on(Network::OPTIMISM);
-        book.start_signing(1, ETH_WALLET, 5_000);
-        book.put(signed(1, 1)).unwrap();
+        let mut ledger = TestLedger::on(Network::OPTIMISM);
+        ledger.start_signing(1, ETH_WALLET, 5_000);
+        ledger.execute(signed(1, 1)).unwrap();
         if let Command::ConfirmTransfer { confirmed: Confirmed { fee, .. }, .. }
         | Command::FailTransferOnChain { fee, .. } = &mut end
         {
             // The cap is 1 000.
             *fee = Amount::new(1_200);
         }
-        book.put(end).unwrap();
-        let claim = book.state.accounts[&ETH_ACCOUNT].claim().unwrap();
+        ledger.execute(end).unwrap();
+        let claim = ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap();
         assert_eq!((claim.total, claim.pending()), (Amount::new(left), Amount::ZERO));
-        assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
+        assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
     }
 }
 
 #[test]
 fn a_transfer_goes_from_request_to_confirmation() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for (n, wallet, change) in [(1, LTC_WALLET, Some(98_000)), (2, ETH_WALLET, None)] {
-        book.put(book.request(n, wallet, 500_000)).unwrap();
-        assert_eq!(status(&book, n), "awaiting-approval");
-        assert!(book.authorised(n, 1).is_err());
-        book.approve(transfer_proposal(n), &[ANN, BEN]);
-        assert_eq!(status(&book, n), "approved");
-        assert!(book.authorised(n, 1).is_err());
-        book.put(book.attempt(n, 1)).unwrap();
-        assert_eq!(book.authorised(n, 1), Ok(()));
-        book.put(signed(n, 1)).unwrap();
-        assert!(book.authorised(n, 1).is_err(), "a signature exists: nobody needs another");
-        book.put(broadcast(n, 1)).unwrap();
-        book.put(confirm(n, 1, 500_000, change)).unwrap();
-        assert_eq!(status(&book, n), "confirmed");
-        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "fulfilled");
+        ledger.execute(ledger.request(n, wallet, 500_000)).unwrap();
+        assert_eq!(status(&ledger, n), "awaiting-approval");
+        assert!(ledger.authorised(n, 1).is_err());
+        ledger.approve(transfer_proposal(n), &[ANN, BEN]);
+        assert_eq!(status(&ledger, n), "approved");
+        assert!(ledger.authorised(n, 1).is_err());
+        ledger.execute(ledger.attempt(n, 1)).unwrap();
+        assert_eq!(ledger.authorised(n, 1), Ok(()));
+        ledger.execute(signed(n, 1)).unwrap();
+        assert!(ledger.authorised(n, 1).is_err(), "a signature exists: nobody needs another");
+        ledger.execute(broadcast(n, 1)).unwrap();
+        ledger.execute(confirm(n, 1, 500_000, change)).unwrap();
+        assert_eq!(status(&ledger, n), "confirmed");
+        assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "fulfilled");
     }
-    assert_eq!(available(&book), 1_800_000 - 500_400);
+    assert_eq!(available(&ledger), 1_800_000 - 500_400);
 }
 
 /// It is recorded nevertheless.
 #[test]
 fn a_request_that_the_policy_refuses_holds_nothing() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let refusals = [
         (
-            with_intent(&book, 1, |intent| intent.destination = address("rltc1qthief")),
+            with_intent(&ledger, 1, |intent| intent.destination = address("rltc1qthief")),
             Rule::DestinationAllowlist,
         ),
-        (with_intent(&book, 2, |intent| intent.amount = Amount::new(10_000_001)), Rule::AmountTier),
-        (with_intent(&book, 3, |intent| intent.fee_cap = Amount::new(10_001)), Rule::FeeCap),
+        (
+            with_intent(&ledger, 2, |intent| intent.amount = Amount::new(10_000_001)),
+            Rule::AmountTier,
+        ),
+        (with_intent(&ledger, 3, |intent| intent.fee_cap = Amount::new(10_001)), Rule::FeeCap),
         // Rules count the whole amount, although less arrives.
         (
-            with_intent(&book, 4, |intent| {
+            with_intent(&ledger, 4, |intent| {
                 (intent.amount, intent.includes_fee) = (Amount::new(10_000_001), true);
             }),
             Rule::AmountTier,
         ),
     ];
     for (n, (request, rule)) in (1..).zip(refusals) {
-        let events = book.put(request).unwrap();
+        let events = ledger.execute(request).unwrap();
         assert_eq!(events.len(), 2, "asked and refused");
         let Event::Transfer(TransferEvent::Refused(refused)) = &events[1] else { unreachable!() };
         assert_eq!(refused.rule, rule);
-        assert_eq!(status(&book, n), "refused");
+        assert_eq!(status(&ledger, n), "refused");
     }
-    assert_eq!(available(&book), 1_800_000);
-    assert!(book.state.proposals.values().all(|proposal| proposal.answers().is_none()));
+    assert_eq!(available(&ledger), 1_800_000);
+    assert!(ledger.state.proposals.values().all(|proposal| proposal.answers().is_none()));
 }
 
 #[test]
 fn a_request_must_fit_its_account_and_wallet() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let nobody = Uuid::from_u128(0xfff);
     let account = strongroom_domain::AccountId(nobody);
     let wallet = strongroom_domain::WalletId(nobody);
     for account in [account, ETH_ACCOUNT] {
-        let request =
-            with_intent(&book, 1, |intent| (intent.account, intent.fees_from) = (account, account));
-        book.refused(request, Rule::AccountState);
+        let request = with_intent(&ledger, 1, |intent| {
+            (intent.account, intent.fees_from) = (account, account)
+        });
+        ledger.refused(request, Rule::AccountState);
     }
-    book.refused(with_intent(&book, 1, |intent| intent.wallet = wallet), Rule::WalletState);
-    book.refused(with_intent(&book, 1, |intent| intent.wallet = ETH_WALLET), Rule::WalletState);
-    book.refused(with_intent(&book, 1, |intent| intent.amount = Amount::ZERO), Rule::AmountInvalid);
-    let one_too_many = with_intent(&book, 1, |intent| {
+    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), Rule::WalletState);
+    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = ETH_WALLET), Rule::WalletState);
+    ledger.refused(
+        with_intent(&ledger, 1, |intent| intent.amount = Amount::ZERO),
+        Rule::AmountInvalid,
+    );
+    let one_too_many = with_intent(&ledger, 1, |intent| {
         intent.amount = Amount::new(1_799_001);
     });
-    book.refused(one_too_many, Rule::AccountOverdraw);
-    book.put(with_intent(&book, 1, |intent| intent.amount = Amount::new(1_799_000))).unwrap();
-    assert_eq!(available(&book), 0);
-    book.refused(with_intent(&book, 2, |_| ()), Rule::AccountOverdraw);
-    book.refused(with_intent(&book, 1, |_| ()), Rule::IdTaken);
+    ledger.refused(one_too_many, Rule::AccountOverdraw);
+    ledger
+        .execute(with_intent(&ledger, 1, |intent| intent.amount = Amount::new(1_799_000)))
+        .unwrap();
+    assert_eq!(available(&ledger), 0);
+    ledger.refused(with_intent(&ledger, 2, |_| ()), Rule::AccountOverdraw);
+    ledger.refused(with_intent(&ledger, 1, |_| ()), Rule::IdTaken);
 }
 
 #[test]
 fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
-    let mut book = Book::with_wallets();
+    let mut ledger = TestLedger::with_wallets();
     for (n, wallet, account) in [(1, LTC_WALLET, LTC_ACCOUNT), (2, ETH_WALLET, ETH_ACCOUNT)] {
-        book.deposit(wallet, 1, 600_000);
-        let request = book.request(n, wallet, 600_000);
-        book.refused(request.clone(), Rule::AccountOverdraw);
+        ledger.deposit(wallet, 1, 600_000);
+        let request = ledger.request(n, wallet, 600_000);
+        ledger.refused(request.clone(), Rule::AccountOverdraw);
         let Command::RequestTransfer { intent, proposal, maker, expires_at } = request else {
             unreachable!()
         };
         let intent = Intent { includes_fee: true, ..intent };
-        book.put(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
-        book.approve(transfer_proposal(n), &[ANN, BEN]);
-        book.put(book.attempt(n, 1)).unwrap();
-        assert_eq!(book.authorised(n, 1), Ok(()));
-        book.put(signed(n, 1)).unwrap();
-        book.refused(confirm(n, 1, 600_000, None), Rule::AmountInvalid);
+        ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+        ledger.approve(transfer_proposal(n), &[ANN, BEN]);
+        ledger.execute(ledger.attempt(n, 1)).unwrap();
+        assert_eq!(ledger.authorised(n, 1), Ok(()));
+        ledger.execute(signed(n, 1)).unwrap();
+        ledger.refused(confirm(n, 1, 600_000, None), Rule::AmountInvalid);
         // The attempt could cost 500, and the network took 400.
-        book.put(confirm(n, 1, 599_500, None)).unwrap();
-        let claim = book.state.accounts[&account].claim().unwrap();
+        ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
+        let claim = ledger.state.accounts[&account].claim().unwrap();
         assert_eq!((claim.total, claim.pending()), (Amount::new(100), Amount::ZERO));
     }
 }
 
 #[test]
 fn something_must_arrive_whatever_the_network_takes() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let with_its_fee = |amount| {
-        with_intent(&book, 1, |intent| {
+        with_intent(&ledger, 1, |intent| {
             intent.amount = Amount::new(amount);
             intent.includes_fee = true;
         })
     };
     let nothing = with_its_fee(1_000);
     let least = with_its_fee(1_001);
-    book.refused(nothing, Rule::FeeCap);
-    book.put(least).unwrap();
+    ledger.refused(nothing, Rule::FeeCap);
+    ledger.execute(least).unwrap();
 }
 
 #[test]
 fn amounts_that_the_ledger_cannot_add_up_are_refused() {
-    let mut book = Book::funded();
-    let request = with_intent(&book, 1, |intent| intent.amount = Amount::new(u128::MAX));
+    let mut ledger = TestLedger::funded();
+    let request = with_intent(&ledger, 1, |intent| intent.amount = Amount::new(u128::MAX));
     // It is above every tier, so it is refused before anything is added up.
-    assert_eq!(book.put(request).unwrap().len(), 2);
+    assert_eq!(ledger.execute(request).unwrap().len(), 2);
     let (deposit, seen) = seen(LTC_WALLET, 9, u128::MAX);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    book.refused(credit, Rule::AmountInvalid);
+    ledger.refused(credit, Rule::AmountInvalid);
 }
 
 #[test]
 fn only_an_initiator_can_request_a_transfer_and_only_once() {
-    let mut book = Book::funded();
-    let ask = |book: &Book, n, maker| Command::RequestTransfer {
+    let mut ledger = TestLedger::funded();
+    let ask = |ledger: &TestLedger, n, maker| Command::RequestTransfer {
         intent: intent(n, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         maker,
-        expires_at: book.in_an_hour(),
+        expires_at: ledger.in_an_hour(),
     };
-    book.refused(ask(&book, 1, BEN), Rule::RoleMissing);
-    book.refused(ask(&book, 1, AUDITOR), Rule::RoleMissing);
-    book.put(ask(&book, 1, MAKER)).unwrap();
+    ledger.refused(ask(&ledger, 1, BEN), Rule::RoleMissing);
+    ledger.refused(ask(&ledger, 1, AUDITOR), Rule::RoleMissing);
+    ledger.execute(ask(&ledger, 1, MAKER)).unwrap();
     // Another transfer with the same proposal.
-    book.refused(ask(&book, 2, MAKER), Rule::IdTaken);
+    ledger.refused(ask(&ledger, 2, MAKER), Rule::IdTaken);
 }
 
 #[test]
 fn a_proposal_is_open_no_longer_than_the_policy_allows() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let ask = |expires_at: Timestamp| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
         maker: MAKER,
         expires_at,
     };
-    let now = book.now;
-    book.refused(ask(now), Rule::ProposalExpiry);
-    book.refused(ask(now.plus_seconds(86_401)), Rule::ProposalExpiry);
-    book.put(ask(now.plus_seconds(86_400))).unwrap();
+    let now = ledger.now;
+    ledger.refused(ask(now), Rule::ProposalExpiry);
+    ledger.refused(ask(now.plus_seconds(86_401)), Rule::ProposalExpiry);
+    ledger.execute(ask(now.plus_seconds(86_400))).unwrap();
 }
 
 #[test]
 fn the_maker_of_a_transfer_can_never_approve_it() {
-    let mut book = Book::funded();
-    let expires_at = book.in_an_hour();
+    let mut ledger = TestLedger::funded();
+    let expires_at = ledger.in_an_hour();
     let intent = intent(1, LTC_WALLET, 1_000);
     let proposal = transfer_proposal(1);
-    book.put(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::MakerChecker);
-    book.approve(transfer_proposal(1), &[BEN, CAT]);
+    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::MakerChecker);
+    ledger.approve(transfer_proposal(1), &[BEN, CAT]);
 }
 
 #[test]
 fn an_approver_can_answer_only_once() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.approve(transfer_proposal(1), &[ANN]);
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::AlreadyAnswered);
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Decline), Rule::AlreadyAnswered);
-    book.put(book.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
-    book.refused(book.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::AlreadyAnswered);
-    assert_eq!(status(&book, 1), "awaiting-approval");
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN]);
+    ledger
+        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::AlreadyAnswered);
+    ledger
+        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Decline), Rule::AlreadyAnswered);
+    ledger.execute(ledger.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
+    ledger
+        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::AlreadyAnswered);
+    assert_eq!(status(&ledger, 1), "awaiting-approval");
 }
 
 #[test]
 fn only_approvers_of_the_group_can_answer() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.refused(book.answer(transfer_proposal(1), DAN, Answer::Approve), Rule::ApproverNotInGroup);
-    book.refused(book.answer(transfer_proposal(1), AUDITOR, Answer::Approve), Rule::RoleMissing);
-    book.refused(book.answer(transfer_proposal(1), MAKER, Answer::Approve), Rule::MakerChecker);
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), DAN, Answer::Approve),
+        Rule::ApproverNotInGroup,
+    );
+    ledger
+        .refused(ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve), Rule::RoleMissing);
+    ledger.refused(ledger.answer(transfer_proposal(1), MAKER, Answer::Approve), Rule::MakerChecker);
 }
 
 /// The key must be the approver's own.
 #[test]
 fn an_approval_needs_the_right_key_and_the_right_statement() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.put(book.request(2, LTC_WALLET, 2_000)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.execute(ledger.request(2, LTC_WALLET, 2_000)).unwrap();
     let proposal = transfer_proposal(1);
     let mine = key_of(ANN.0);
     let others = key_of(BEN.0);
@@ -251,15 +271,15 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
             signature: sign(key, text),
         },
     };
-    let text = book.statement(proposal, ANN, Answer::Approve);
+    let text = ledger.statement(proposal, ANN, Answer::Approve);
     let wrong = Rule::ApprovalSignature;
-    book.refused(answer(&others, &text, Answer::Approve), Rule::ApprovalKeyUnknown);
-    book.refused(answer(&mine, &text, Answer::Decline), wrong);
-    let other = book.statement(transfer_proposal(2), ANN, Answer::Approve);
-    book.refused(answer(&mine, &other, Answer::Approve), wrong);
-    let other = book.statement(proposal, BEN, Answer::Approve);
-    book.refused(answer(&mine, &other, Answer::Approve), wrong);
-    book.refused(answer(&mine, text.trim_end(), Answer::Approve), wrong);
+    ledger.refused(answer(&others, &text, Answer::Approve), Rule::ApprovalKeyUnknown);
+    ledger.refused(answer(&mine, &text, Answer::Decline), wrong);
+    let other = ledger.statement(transfer_proposal(2), ANN, Answer::Approve);
+    ledger.refused(answer(&mine, &other, Answer::Approve), wrong);
+    let other = ledger.statement(proposal, BEN, Answer::Approve);
+    ledger.refused(answer(&mine, &other, Answer::Approve), wrong);
+    ledger.refused(answer(&mine, text.trim_end(), Answer::Approve), wrong);
     let short = Command::AnswerProposal {
         proposal,
         answer: Answer::Approve,
@@ -269,78 +289,79 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
             signature: Bytes(vec![0; 63]),
         },
     };
-    book.refused(short, wrong);
-    book.put(answer(&mine, &text, Answer::Approve)).unwrap();
+    ledger.refused(short, wrong);
+    ledger.execute(answer(&mine, &text, Answer::Approve)).unwrap();
 }
 
 #[test]
 fn a_signature_from_another_log_is_refused() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let elsewhere = book.answer(transfer_proposal(1), ANN, Answer::Approve);
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let elsewhere = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
     // The same proposal, opened at another entry.
-    let mut other = Book::funded();
-    other.put(other.request(2, LTC_WALLET, 1_000)).unwrap();
-    other.put(other.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut other = TestLedger::funded();
+    other.execute(other.request(2, LTC_WALLET, 1_000)).unwrap();
+    other.execute(other.request(1, LTC_WALLET, 1_000)).unwrap();
     other.refused(elsewhere, Rule::ApprovalSignature);
-    assert_ne!(book.state.opened_at[&transfer_proposal(1)], Head::default());
+    assert_ne!(ledger.state.opened_at[&transfer_proposal(1)], Head::default());
 }
 
 #[test]
 fn a_declined_transfer_releases_its_hold() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    assert_eq!(available(&book), 1_798_000);
-    book.put(book.answer(transfer_proposal(1), ANN, Answer::Decline)).unwrap();
-    assert_eq!(status(&book, 1), "awaiting-approval");
-    book.put(book.answer(transfer_proposal(1), BEN, Answer::Decline)).unwrap();
-    assert_eq!(status(&book, 1), "rejected");
-    assert_eq!(available(&book), 1_800_000);
-    book.refused(book.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::ProposalNotOpen);
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    assert_eq!(available(&ledger), 1_798_000);
+    ledger.execute(ledger.answer(transfer_proposal(1), ANN, Answer::Decline)).unwrap();
+    assert_eq!(status(&ledger, 1), "awaiting-approval");
+    ledger.execute(ledger.answer(transfer_proposal(1), BEN, Answer::Decline)).unwrap();
+    assert_eq!(status(&ledger, 1), "rejected");
+    assert_eq!(available(&ledger), 1_800_000);
+    ledger
+        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::ProposalNotOpen);
 }
 
 /// The maker can do so only while its proposal is open.
 #[test]
 fn only_the_maker_can_cancel_a_transfer() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let cancel = |n, person| Command::CancelProposal { proposal: transfer_proposal(n), person };
-    book.refused(cancel(1, ANN), Rule::NotTheMaker);
-    book.refused(cancel(9, MAKER), Rule::ProposalNotOpen);
-    book.put(cancel(1, MAKER)).unwrap();
-    assert_eq!(status(&book, 1), "cancelled");
-    assert_eq!(available(&book), 1_800_000);
-    book.approve_transfer(2, LTC_WALLET, 1_000);
-    book.refused(cancel(2, MAKER), Rule::ProposalNotOpen);
+    ledger.refused(cancel(1, ANN), Rule::NotTheMaker);
+    ledger.refused(cancel(9, MAKER), Rule::ProposalNotOpen);
+    ledger.execute(cancel(1, MAKER)).unwrap();
+    assert_eq!(status(&ledger, 1), "cancelled");
+    assert_eq!(available(&ledger), 1_800_000);
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
+    ledger.refused(cancel(2, MAKER), Rule::ProposalNotOpen);
 }
 
 #[test]
 fn proposals_and_approvals_expire() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let expire = |n| Command::ExpireProposal { proposal: transfer_proposal(n) };
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    book.approve_transfer(2, LTC_WALLET, 1_000);
-    book.start_signing(3, LTC_WALLET, 1_000);
-    book.refused(expire(1), Rule::ProposalExpiry);
-    book.refused(expire(2), Rule::ProposalExpiry);
-    book.wait(3_600);
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::ProposalExpiry);
-    book.put(expire(1)).unwrap();
-    book.put(expire(2)).unwrap();
-    assert_eq!((status(&book, 1), status(&book, 2)), ("expired", "expired"));
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
+    ledger.start_signing(3, LTC_WALLET, 1_000);
+    ledger.refused(expire(1), Rule::ProposalExpiry);
+    ledger.refused(expire(2), Rule::ProposalExpiry);
+    ledger.wait(3_600);
+    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::ProposalExpiry);
+    ledger.execute(expire(1)).unwrap();
+    ledger.execute(expire(2)).unwrap();
+    assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
     // Signers may be at work, so it can fail or confirm, but not expire.
-    book.refused(expire(3), Rule::TransferState);
-    assert_eq!(book.authorised(3, 1).unwrap_err().rule, Rule::SignerExpired);
-    assert_eq!(available(&book), 1_798_000);
+    ledger.refused(expire(3), Rule::TransferState);
+    assert_eq!(ledger.authorised(3, 1).unwrap_err().rule, Rule::SignerExpired);
+    assert_eq!(available(&ledger), 1_798_000);
 }
 
 #[test]
 fn unknown_proposals_and_transfers_are_refused() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let none = ProposalId(Uuid::from_u128(0xeee));
-    book.refused(book.answer(none, ANN, Answer::Approve), Rule::ProposalNotOpen);
-    book.refused(Command::ExpireProposal { proposal: none }, Rule::ProposalNotOpen);
-    book.refused(fail(9), Rule::TransferState);
-    book.refused(confirm(9, 1, 1, None), Rule::TransferState);
-    assert_eq!(book.authorised(9, 1).unwrap_err().rule, Rule::TransferState);
+    ledger.refused(ledger.answer(none, ANN, Answer::Approve), Rule::ProposalNotOpen);
+    ledger.refused(Command::ExpireProposal { proposal: none }, Rule::ProposalNotOpen);
+    ledger.refused(fail(9), Rule::TransferState);
+    ledger.refused(confirm(9, 1, 1, None), Rule::TransferState);
+    assert_eq!(ledger.authorised(9, 1).unwrap_err().rule, Rule::TransferState);
 }

@@ -2,7 +2,7 @@
 //! programs' keys could approve anything that programs alone can. So the log refuses policies and
 //! groups by which programs could pay any sum.
 
-use crate::{book::*, bookings, governance, names::*, policy};
+use crate::{bookings, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
     Amount, Command, PersonId, ProposalId, Rule,
     approval_key::ApprovalKey,
@@ -22,12 +22,12 @@ fn program(id: PersonId, group: &str) -> Person {
 }
 
 /// An institution with two programs in a group of their own.
-fn book_with_programs() -> Book {
-    let mut book = Book::funded();
+fn book_with_programs() -> TestLedger {
+    let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
-        governance::change(&mut book, n, PeopleChange::Enrol(program(id, "programs")));
+        governance::change(&mut ledger, n, PeopleChange::Enrol(program(id, "programs")));
     }
-    book
+    ledger
 }
 
 /// Two programs approve payments in LTC.
@@ -38,8 +38,8 @@ fn ask_programs(policy: &mut Policy) {
 }
 
 /// The proposal of a change of people.
-fn people(book: &Book, change: PeopleChange) -> Command {
-    governance::propose(book, 9, Subject::People(change))
+fn people(ledger: &TestLedger, change: PeopleChange) -> Command {
+    governance::propose(ledger, 9, Subject::People(change))
 }
 
 fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
@@ -50,74 +50,74 @@ const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::n
 
 #[test]
 fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
-    let mut book = book_with_programs();
-    let unlimited = policy::propose(&book, PROPOSAL, ask_programs);
-    book.refused(unlimited, Rule::PolicyInvalid);
+    let mut ledger = book_with_programs();
+    let unlimited = policy::propose(&ledger, PROPOSAL, ask_programs);
+    ledger.refused(unlimited, Rule::PolicyInvalid);
     for (per, max) in [
         (LimitPer::All, VelocityLimit::Count { transfers: 1 }),
         (LimitPer::Destination, MOST),
         (LimitPer::Client, MOST),
     ] {
-        let weak = policy::propose(&book, PROPOSAL, |policy| {
+        let weak = policy::propose(&ledger, PROPOSAL, |policy| {
             ask_programs(policy);
             limit(policy, per, max);
         });
-        book.refused(weak, Rule::PolicyInvalid);
+        ledger.refused(weak, Rule::PolicyInvalid);
     }
-    let limited = policy::propose(&book, PROPOSAL, |policy| {
+    let limited = policy::propose(&ledger, PROPOSAL, |policy| {
         ask_programs(policy);
         limit(policy, LimitPer::Wallet, MOST);
     });
-    book.put(limited).unwrap();
+    ledger.execute(limited).unwrap();
 }
 
 /// The policy asks two of the board, without a limit over time.
 #[test]
 fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
-    let mut book = Book::funded();
-    governance::change(&mut book, 1, PeopleChange::Enrol(program(ONE, "board")));
-    let second = people(&book, PeopleChange::Enrol(program(TWO, "board")));
-    book.refused(second, Rule::PolicyInvalid);
+    let mut ledger = TestLedger::funded();
+    governance::change(&mut ledger, 1, PeopleChange::Enrol(program(ONE, "board")));
+    let second = people(&ledger, PeopleChange::Enrol(program(TWO, "board")));
+    ledger.refused(second, Rule::PolicyInvalid);
 }
 
 #[test]
 fn programs_approve_transfers_but_no_changes_of_people() {
-    let mut book = book_with_programs();
-    policy::enact(&mut book, PROPOSAL, |policy| {
+    let mut ledger = book_with_programs();
+    policy::enact(&mut ledger, PROPOSAL, |policy| {
         ask_programs(policy);
         limit(policy, LimitPer::All, MOST);
     });
-    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
-    let text = book.statement(transfer_proposal(1), ONE, Answer::Approve);
+    ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
+    let text = ledger.statement(transfer_proposal(1), ONE, Answer::Approve);
     assert!(text.contains(&format!("I, approver {ONE} (a program),\nAPPROVE")), "{text}");
-    book.approve(transfer_proposal(1), &[ONE, TWO]);
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "approved");
-    book.put(people(&book, PeopleChange::Remove { person: DAN })).unwrap();
-    let answer = book.answer(governance::proposal_id(9), ONE, Answer::Approve);
-    book.refused(answer, Rule::ApproverNotInGroup);
+    ledger.approve(transfer_proposal(1), &[ONE, TWO]);
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
+    ledger.execute(people(&ledger, PeopleChange::Remove { person: DAN })).unwrap();
+    let answer = ledger.answer(governance::proposal_id(9), ONE, Answer::Approve);
+    ledger.refused(answer, Rule::ApproverNotInGroup);
 }
 
 #[test]
 fn programs_approve_bookings_if_the_policy_asks_them() {
-    let mut book = book_with_programs();
-    bookings::allow(&mut book, "programs");
-    let proposal = bookings::open(&mut book, &bookings::sale("trades", 1_000));
-    book.refused(book.answer(proposal, BEN, Answer::Approve), Rule::ApproverNotInGroup);
-    book.approve(proposal, &[ONE, TWO]);
-    assert_eq!(book.state.proposals[&proposal].name(), "fulfilled");
+    let mut ledger = book_with_programs();
+    bookings::allow(&mut ledger, "programs");
+    let proposal = bookings::open(&mut ledger, &bookings::sale("trades", 1_000));
+    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), Rule::ApproverNotInGroup);
+    ledger.approve(proposal, &[ONE, TWO]);
+    assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
 }
 
 #[test]
 fn programs_count_as_nobody_in_governance() {
-    let mut book = book_with_programs();
+    let mut ledger = book_with_programs();
     let by_programs = governance(2, "programs");
-    let theirs = people(&book, PeopleChange::ChangeGovernance(by_programs));
-    book.refused(theirs, Rule::QuorumUnmeetable);
+    let theirs = people(&ledger, PeopleChange::ChangeGovernance(by_programs));
+    ledger.refused(theirs, Rule::QuorumUnmeetable);
 }
 
 #[test]
 fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let usual = || program(ONE, "programs");
     let key = ApprovalKey::P256 {
         key: "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296".parse().unwrap(),
@@ -127,7 +127,7 @@ fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
         Person { groups: [].into(), ..usual() },
         Person { approval_keys: vec![key], ..usual() },
     ] {
-        let enrol = people(&book, PeopleChange::Enrol(wrong));
-        book.refused(enrol, Rule::CharterInvalid);
+        let enrol = people(&ledger, PeopleChange::Enrol(wrong));
+        ledger.refused(enrol, Rule::CharterInvalid);
     }
 }

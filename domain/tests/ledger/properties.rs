@@ -1,10 +1,10 @@
-//! Properties that hold for any commands in any order. After every accepted command, [`Book`]
+//! Properties that hold for any commands in any order. After every accepted command, [`TestLedger`]
 //! itself checks that the audit agrees, that debits equal credits, that no account is overdrawn,
 //! that the totals for proofs of reserves are the sums of all claims, that nobody counts twice, and
 //! that no UTXO or account nonce is set aside twice. [`check_money`] adds the invariants that need
 //! realistic amounts.
 
-use crate::{book::*, commands::*, fixed, lightning, names::*, repetitions::part_or_all};
+use crate::{commands::*, fixed, ledger::*, lightning, names::*, repetitions::part_or_all};
 use proptest::prelude::*;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -119,8 +119,8 @@ fn answer_of(yes: bool) -> Answer {
     if yes { Answer::Approve } else { Answer::Decline }
 }
 
-fn other_policy(book: &Book, which: u8) -> Policy {
-    let mut policy = standing_policy(book);
+fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
+    let mut policy = standing_policy(ledger);
     policy.version += 1;
     match which {
         0 => policy.rules.push(rule("all-wait", Delay { seconds: 300 })),
@@ -130,23 +130,23 @@ fn other_policy(book: &Book, which: u8) -> Policy {
     policy
 }
 
-fn next(book: &Book, n: u8) -> Option<Command> {
-    let state = book.state.transfers.get(&transfer(n))?;
+fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
+    let state = ledger.state.transfers.get(&transfer(n))?;
     let attempt = state.attempts().map_or(1, |attempts| attempts.current.attempt);
     match state {
         Transfer::Unknown | Transfer::Confirmed(_) | Transfer::Closed(_) => None,
         Transfer::Checking(_) => Some(Command::ClearTransfer { transfer: transfer(n) }),
         Transfer::AwaitingApproval(_) => {
-            let answers = book.state.proposals[&transfer_proposal(n)].answers()?;
+            let answers = ledger.state.proposals[&transfer_proposal(n)].answers()?;
             let who = [ANN, BEN, CAT]
                 .into_iter()
                 .find(|who| *who != answers.opened.maker && !answers.approvals.contains_key(who))?;
-            Some(book.answer(transfer_proposal(n), who, Answer::Approve))
+            Some(ledger.answer(transfer_proposal(n), who, Answer::Approve))
         }
-        Transfer::Approved(_) => Some(book.attempt(n, 1)),
+        Transfer::Approved(_) => Some(ledger.attempt(n, 1)),
         Transfer::Signing(_) => Some(signed(n, attempt)),
         Transfer::Signed(_) => Some(broadcast(n, attempt)),
-        Transfer::Broadcast(_) => command(book, Step::Confirm(n, attempt, true)),
+        Transfer::Broadcast(_) => command(ledger, Step::Confirm(n, attempt, true)),
     }
 }
 
@@ -157,11 +157,11 @@ fn found(n: u8, attempt: u32) -> Command {
 
 /// Confirms a transfer with the change that its UTXOs leave. Returns `None` if they don't cover it, because signers
 /// wouldn't have signed it.
-fn confirmation(book: &Book, n: u8, attempt: u32, is_right: bool) -> Option<Command> {
-    let attempts = book.state.transfers.get(&transfer(n))?.attempts()?;
+fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Option<Command> {
+    let attempts = ledger.state.transfers.get(&transfer(n))?.attempts()?;
     let intent = &attempts.request.intent;
     let paid = intent.amount.units();
-    let change = match &book.state.wallets[&intent.wallet].holding().unwrap().funds {
+    let change = match &ledger.state.wallets[&intent.wallet].holding().unwrap().funds {
         Funds::Coins(coins) => {
             let inputs = coins.reserved[&transfer(n)].values().map(|coin| coin.amount.units());
             Some(inputs.sum::<u128>().checked_sub(paid + 400)?)
@@ -191,11 +191,11 @@ fn expand(step: Step) -> Vec<Step> {
     }
 }
 
-fn command(book: &Book, step: Step) -> Option<Command> {
+fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
     Some(match step {
         Step::Wait(_) | Step::SeeAgain(..) | Step::Pay(..) => return None,
         Step::Find(n, attempt) => found(n, attempt),
-        Step::Advance(n) => return next(book, n),
+        Step::Advance(n) => return next(ledger, n),
         Step::Arrive(coins, n, amount) => {
             let (deposit, seen) = seen(wallet(coins), n, amount);
             Command::SeeDeposit { deposit, seen }
@@ -211,11 +211,11 @@ fn command(book: &Book, step: Step) -> Option<Command> {
             intent: intent(n, wallet(coins), amount),
             proposal: transfer_proposal(n),
             maker,
-            expires_at: book.in_an_hour(),
+            expires_at: ledger.in_an_hour(),
         },
-        Step::Answer(n, who, yes) => book.answer(transfer_proposal(n), who, answer_of(yes)),
+        Step::Answer(n, who, yes) => ledger.answer(transfer_proposal(n), who, answer_of(yes)),
         Step::Forge(n, who, with) => {
-            let text = book.statement(transfer_proposal(n), who, Answer::Approve);
+            let text = ledger.statement(transfer_proposal(n), who, Answer::Approve);
             Command::AnswerProposal {
                 proposal: transfer_proposal(n),
                 answer: Answer::Approve,
@@ -230,12 +230,12 @@ fn command(book: &Book, step: Step) -> Option<Command> {
             Command::CancelProposal { proposal: transfer_proposal(n), person }
         }
         Step::Expire(n) => Command::ExpireProposal { proposal: transfer_proposal(n) },
-        Step::Attempt(n, attempt) => book.attempt(n, attempt),
+        Step::Attempt(n, attempt) => ledger.attempt(n, attempt),
         Step::Steal(n, from) => {
-            let Command::AuthoriseAttempt { spends, .. } = book.attempt(from, 1) else {
+            let Command::AuthoriseAttempt { spends, .. } = ledger.attempt(from, 1) else {
                 unreachable!()
             };
-            let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(n, 1) else {
+            let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
                 unreachable!()
             };
             Command::AuthoriseAttempt { transfer, attempt, spends }
@@ -248,18 +248,18 @@ fn command(book: &Book, step: Step) -> Option<Command> {
         }
         Step::Sign(n, attempt) => signed(n, attempt),
         Step::Broadcast(n, attempt) => broadcast(n, attempt),
-        Step::Confirm(n, attempt, right) => return confirmation(book, n, attempt, right),
+        Step::Confirm(n, attempt, right) => return confirmation(ledger, n, attempt, right),
         Step::Undo(n) => Command::ReorganiseTransfer { transfer: transfer(n) },
         Step::Settle(n) => Command::SettleTransfer { transfer: transfer(n) },
-        Step::Fail(n) => book.fail(n),
+        Step::Fail(n) => ledger.fail(n),
         Step::FailOnChain(n, attempt) => fail_on_chain(n, attempt),
         Step::AskPolicy(which) => Command::Propose {
             proposal: POLICY_PROPOSAL,
-            subject: Subject::PolicyChange(other_policy(book, which)),
+            subject: Subject::PolicyChange(other_policy(ledger, which)),
             maker: MAKER,
-            expires_at: book.in_an_hour(),
+            expires_at: ledger.in_an_hour(),
         },
-        Step::AnswerPolicy(who, yes) => book.answer(POLICY_PROPOSAL, who, answer_of(yes)),
+        Step::AnswerPolicy(who, yes) => ledger.answer(POLICY_PROPOSAL, who, answer_of(yes)),
         Step::EnactPolicy => Command::EnactPolicy { proposal: POLICY_PROPOSAL },
         Step::CancelPolicy => Command::CancelProposal { proposal: POLICY_PROPOSAL, person: MAKER },
     })
@@ -292,20 +292,20 @@ fn approvals(history: &[Recorded], n: u8) -> (Option<&Requested>, BTreeSet<Perso
 }
 
 /// Checks that signers only sign what enough different people approved.
-fn check_signers_view(book: &Book) {
+fn check_signers_view(ledger: &TestLedger) {
     for n in 1..5 {
         for attempt in 1..4 {
-            if book.authorised(n, attempt).is_err() {
+            if ledger.authorised(n, attempt).is_err() {
                 continue;
             }
-            let (requested, mut approvers) = approvals(&book.history, n);
+            let (requested, mut approvers) = approvals(&ledger.history, n);
             let requested = requested.expect("it was asked for");
             approvers.remove(&requested.maker);
             let decision = &requested.decision;
-            let at = book.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
+            let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
             let request = (requested.maker, requested.client, at, decision.priced.as_ref());
             let today =
-                judge(&book.state, &standing_policy(book), &requested.intent, request).unwrap();
+                judge(&ledger.state, &standing_policy(ledger), &requested.intent, request).unwrap();
             for quorums in [&decision.quorums, &today.quorums] {
                 assert!(!quorums.0.is_empty(), "the policy did not allow {n}");
                 for quorum in &quorums.0 {
@@ -319,17 +319,17 @@ fn check_signers_view(book: &Book) {
 
 /// Checks that each wallet holds exactly what the ledger has in its custody, and that funds are held and reserved only
 /// for transfers under way.
-pub(crate) fn check_money(book: &Book) {
+pub(crate) fn check_money(ledger: &TestLedger) {
     let signed = |amount: Amount| i128::try_from(amount.units()).unwrap();
     let is_under_way =
-        |id| book.state.transfers.get(id).is_some_and(|transfer| !transfer.is_over());
+        |id| ledger.state.transfers.get(id).is_some_and(|transfer| !transfer.is_over());
     let mut utxos = BTreeMap::new();
-    for (_, event) in book.history.iter().flat_map(|recorded| &recorded.events) {
+    for (_, event) in ledger.history.iter().flat_map(|recorded| &recorded.events) {
         if let Event::Wallet(WalletEvent::UtxoAdded(added)) = event {
             utxos.insert(&added.utxo.outpoint, signed(added.utxo.amount));
         }
     }
-    for (id, wallet) in &book.state.wallets {
+    for (id, wallet) in &ledger.state.wallets {
         let holding = wallet.holding().unwrap();
         let asset = holding.network.native_asset();
         // Funds that a reorg removed after they were spent count as negative.
@@ -346,35 +346,35 @@ pub(crate) fn check_money(book: &Book) {
                 balances.map(|held| signed(held.amount) - signed(held.missing)).sum()
             }
         };
-        assert_eq!(held, book.debit_balance(LedgerAccount::Custody(*id)), "wallet {id}");
+        assert_eq!(held, ledger.debit_balance(LedgerAccount::Custody(*id)), "wallet {id}");
     }
-    for account in book.state.accounts.values() {
+    for account in ledger.state.accounts.values() {
         assert!(account.claim().unwrap().holds.keys().all(is_under_way), "a hold is left over");
     }
 }
 
-fn funded() -> Book {
-    static BOOK: OnceLock<Book> = OnceLock::new();
-    BOOK.get_or_init(Book::funded).clone()
+fn funded() -> TestLedger {
+    static BOOK: OnceLock<TestLedger> = OnceLock::new();
+    BOOK.get_or_init(TestLedger::funded).clone()
 }
 
-fn run(steps: Vec<Step>) -> Book {
-    let mut book = funded();
+fn run(steps: Vec<Step>) -> TestLedger {
+    let mut ledger = funded();
     for step in steps.into_iter().flat_map(expand) {
         if let Step::Wait(seconds) = step {
-            book.wait(seconds);
-        } else if let Some(command) = command(&book, step) {
-            let before = book.history.len();
-            if book.put(command).is_err() {
-                assert_eq!(book.history.len(), before, "a refusal changes nothing");
+            ledger.wait(seconds);
+        } else if let Some(command) = command(&ledger, step) {
+            let before = ledger.history.len();
+            if ledger.execute(command).is_err() {
+                assert_eq!(ledger.history.len(), before, "a refusal changes nothing");
             }
-            check_signers_view(&book);
-            if book.history.len() > before {
-                check_money(&book);
+            check_signers_view(&ledger);
+            if ledger.history.len() > before {
+                check_money(&ledger);
             }
         }
     }
-    book
+    ledger
 }
 
 /// Opens a proof of reserves before the random steps, and returns what it counts then and after them.
@@ -399,15 +399,15 @@ proptest! {
 
     #[test]
     fn no_order_of_commands_breaks_a_rule(steps in prop::collection::vec(step(), 1..120)) {
-        let book = run(steps);
+        let ledger = run(steps);
         let mut replayed = State::default();
-        for recorded in &book.history {
+        for recorded in &ledger.history {
             replayed.evolve(recorded).unwrap();
         }
-        prop_assert_eq!(&replayed, &book.state);
-        prop_assert_eq!(replayed.digest().unwrap(), book.state.digest().unwrap());
-        prop_assert_eq!(book.audited.state().digest().unwrap(), book.state.digest().unwrap());
-        let (before, after) = counted_before_and_after(&book.history);
+        prop_assert_eq!(&replayed, &ledger.state);
+        prop_assert_eq!(replayed.digest().unwrap(), ledger.state.digest().unwrap());
+        prop_assert_eq!(ledger.audited.state().digest().unwrap(), ledger.state.digest().unwrap());
+        let (before, after) = counted_before_and_after(&ledger.history);
         prop_assert_eq!(before, after);
     }
 
@@ -422,17 +422,17 @@ proptest! {
     fn no_order_of_requests_overdraws_an_account(
         amounts in prop::collection::vec((any::<bool>(), 0_u128..1_200_000), 1..12),
     ) {
-        let mut book = funded();
+        let mut ledger = funded();
         let mut held = [0_u128; 2];
         for (n, (coins, amount)) in (1..).zip(amounts) {
-            let outcome = book.put(book.request(n, wallet(coins), amount));
+            let outcome = ledger.execute(ledger.request(n, wallet(coins), amount));
             let is_held = outcome.is_ok_and(|events| events.len() == 3);
             if is_held {
                 held[usize::from(coins)] += amount + 1_000;
             }
         }
         for (account, held) in [ETH_ACCOUNT, LTC_ACCOUNT].into_iter().zip(held) {
-            let claim = book.state.accounts[&account].claim().unwrap();
+            let claim = ledger.state.accounts[&account].claim().unwrap();
             prop_assert!(held <= 1_800_000);
             prop_assert_eq!(claim.available(), Amount::new(1_800_000 - held));
         }
@@ -449,9 +449,9 @@ fn the_random_steps_reach_every_end() {
     for _ in 0..40 {
         let steps =
             prop::collection::vec(step(), 100..120).new_tree(&mut runner).unwrap().current();
-        let book = run(steps);
-        ends.extend(book.state.transfers.values().map(Transfer::name));
-        events.extend(book.history.iter().flat_map(Recorded::each).map(|each| each.event.kind()));
+        let ledger = run(steps);
+        ends.extend(ledger.state.transfers.values().map(Transfer::name));
+        events.extend(ledger.history.iter().flat_map(Recorded::each).map(|each| each.event.kind()));
     }
     for reentry in [
         "deposit.seen-again",

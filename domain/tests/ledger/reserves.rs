@@ -5,11 +5,11 @@
 //! sign for that, and a person seals the totals. A wallet without a signature counts as unproven.
 
 use crate::{
-    book::*,
     commands::block,
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
+    ledger::*,
     names::*,
     tokens,
 };
@@ -29,42 +29,42 @@ use uuid::Uuid;
 /// In each wallet, and owed to the clients of each asset.
 const MONEY: u128 = 1_800_000;
 
-fn epoch(book: &Book) -> &Epoch {
-    book.state.reserves.open().unwrap()
+fn epoch(ledger: &TestLedger) -> &Epoch {
+    ledger.state.reserves.open().unwrap()
 }
 
-fn open(book: &mut Book, n: u128) {
-    book.put(propose(book, n, ProveReserves {}.into())).unwrap();
-    book.approve(proposal_id(n), &[ANN, BEN]);
+fn open(ledger: &mut TestLedger, n: u128) {
+    ledger.execute(propose(ledger, n, ProveReserves {}.into())).unwrap();
+    ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
 /// The trees, as the server builds them.
-fn trees(book: &Book) -> Committed {
-    let facts = book.state.reserves.facts(100, Digest::ZERO, book.now).unwrap();
+fn trees(ledger: &TestLedger) -> Committed {
+    let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut trees = BTreeMap::new();
-    let built = Claims::of(&book.state).build(&facts, &[7; 32], |asset, tree| {
+    let built = Claims::of(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
         let root = tree.root();
-        assert_eq!(Amount::new(root.owed), epoch(book).owed[&asset]);
+        assert_eq!(Amount::new(root.owed), epoch(ledger).owed[&asset]);
         trees.insert(asset, Tree { depth: root.depth, root: root.root });
         Ok::<(), TreeError>(())
     });
     built.unwrap();
-    Committed { epoch: epoch(book).number, trees }
+    Committed { epoch: epoch(ledger).number, trees }
 }
 
 /// The wallet has so much of each asset on its chain.
-fn counted(book: &Book, wallet: WalletId, chain: u128, missing: u128) -> Counted {
-    let reserve = &epoch(book).wallets[&wallet];
+fn counted(ledger: &TestLedger, wallet: WalletId, chain: u128, missing: u128) -> Counted {
+    let reserve = &epoch(ledger).wallets[&wallet];
     let on_chain = OnChain { chain: Amount::new(chain), missing: Amount::new(missing) };
     let assets: BTreeMap<Asset, OnChain> =
         reserve.assets.iter().map(|held| (held.asset, on_chain)).collect();
     let network = reserve.network;
     let wallets = [(wallet, assets)].into();
-    Counted { epoch: epoch(book).number, network, block: block(9), wallets }
+    Counted { epoch: epoch(ledger).number, network, block: block(9), wallets }
 }
 
-fn proven(book: &Book, wallet: WalletId) -> Proven {
-    Proven { epoch: epoch(book).number, wallet, signature: "smp7".to_owned() }
+fn proven(ledger: &TestLedger, wallet: WalletId) -> Proven {
+    Proven { epoch: epoch(ledger).number, wallet, signature: "smp7".to_owned() }
 }
 
 fn seal(epoch: u32, unproven: usize) -> Command {
@@ -77,36 +77,36 @@ fn hide(unproven: usize) -> Command {
 }
 
 /// An epoch with committed liabilities.
-fn committed() -> Book {
-    let mut book = Book::with_officers();
-    open(&mut book, 1);
-    book.put(Command::CommitReserves(trees(&book))).unwrap();
-    book
+fn committed() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    open(&mut ledger, 1);
+    ledger.execute(Command::CommitReserves(trees(&ledger))).unwrap();
+    ledger
 }
 
 /// As [`committed`], after the server has looked at each wallet's chain.
-pub(crate) fn looked_at() -> Book {
-    let mut book = committed();
+pub(crate) fn looked_at() -> TestLedger {
+    let mut ledger = committed();
     for wallet in [LTC_WALLET, ETH_WALLET] {
-        book.put(Command::CountReserves(counted(&book, wallet, MONEY, 0))).unwrap();
+        ledger.execute(Command::CountReserves(counted(&ledger, wallet, MONEY, 0))).unwrap();
     }
-    book
+    ledger
 }
 
 /// The same epoch, after each wallet's key has signed.
-fn all_proven() -> Book {
-    let mut book = looked_at();
+fn all_proven() -> TestLedger {
+    let mut ledger = looked_at();
     for wallet in [LTC_WALLET, ETH_WALLET] {
-        book.put(Command::ProveReserves(proven(&book, wallet))).unwrap();
+        ledger.execute(Command::ProveReserves(proven(&ledger, wallet))).unwrap();
     }
-    book
+    ledger
 }
 
 /// A log with an epoch whose totals are hidden.
-pub(crate) fn hidden() -> Book {
-    let mut book = all_proven();
-    book.put(hide(0)).unwrap();
-    book
+pub(crate) fn hidden() -> TestLedger {
+    let mut ledger = all_proven();
+    ledger.execute(hide(0)).unwrap();
+    ledger
 }
 
 fn remarked(epoch: u32, person: PersonId, remark: Remark) -> Remarked {
@@ -114,40 +114,40 @@ fn remarked(epoch: u32, person: PersonId, remark: Remark) -> Remarked {
 }
 
 /// A log with a sealed and confirmed epoch, and an aborted one.
-pub(crate) fn sealed_and_aborted() -> Book {
-    let mut book = looked_at();
-    book.put(Command::ProveReserves(proven(&book, LTC_WALLET))).unwrap();
-    book.put(seal(1, 1)).unwrap();
-    book.put(Command::RemarkReserves(remarked(1, AUDITOR, Remark::Confirmed))).unwrap();
-    open(&mut book, 2);
+pub(crate) fn sealed_and_aborted() -> TestLedger {
+    let mut ledger = looked_at();
+    ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
+    ledger.execute(seal(1, 1)).unwrap();
+    ledger.execute(Command::RemarkReserves(remarked(1, AUDITOR, Remark::Confirmed))).unwrap();
+    open(&mut ledger, 2);
     let reason = "the node was behind".to_owned();
-    book.put(Command::AbortReserves(Aborted { epoch: 2, person: OLA, reason })).unwrap();
-    book
+    ledger.execute(Command::AbortReserves(Aborted { epoch: 2, person: OLA, reason })).unwrap();
+    ledger
 }
 
 #[test]
 fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
-    let mut book = Book::with_officers();
-    open(&mut book, 1);
-    let before = epoch(&book).clone();
-    let claims = Claims::of(&book.state);
+    let mut ledger = TestLedger::with_officers();
+    open(&mut ledger, 1);
+    let before = epoch(&ledger).clone();
+    let claims = Claims::of(&ledger.state);
     // Payments go on meanwhile, also while the server copies the claims.
-    book.start_signing(1, LTC_WALLET, 1_000);
+    ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
-    book.put(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
     let mut copied = Claims::default();
     let mut last = None;
     for n in 9.. {
-        last = copied.copy(&book.state, last, 1);
+        last = copied.copy(&ledger.state, last, 1);
         if last.is_none() {
             break;
         }
-        book.deposit(LTC_WALLET, n, 5_000);
-        book.deposit(ETH_WALLET, n, 5_000);
+        ledger.deposit(LTC_WALLET, n, 5_000);
+        ledger.deposit(ETH_WALLET, n, 5_000);
     }
     assert_eq!(copied, claims);
-    let now = epoch(&book);
+    let now = epoch(&ledger);
     assert_eq!((&now.owed, &now.wallets), (&before.owed, &before.wallets));
     let money = Amount::new(MONEY);
     assert_eq!(before.owed, BTreeMap::from([(LTC, money), (ETH, money)]));
@@ -155,46 +155,46 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
 }
 
 /// An epoch in which a wallet also has 1 000 units of a token.
-fn with_a_token() -> Book {
-    let mut book = Book::with_officers();
-    tokens::admit(&mut book, "treasury");
-    tokens::receive(&mut book, 9, 1_000);
-    open(&mut book, 1);
-    book
+fn with_a_token() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    tokens::admit(&mut ledger, "treasury");
+    tokens::receive(&mut ledger, 9, 1_000);
+    open(&mut ledger, 1);
+    ledger
 }
 
 /// Every asset counts.
 #[test]
 fn the_key_of_a_wallet_signs_once_for_all_its_assets() {
-    let mut book = with_a_token();
+    let mut ledger = with_a_token();
     let usdc = tokens::usdc();
-    book.put(Command::CommitReserves(trees(&book))).unwrap();
+    ledger.execute(Command::CommitReserves(trees(&ledger))).unwrap();
     let units = Amount::new(1_000);
     let money = Amount::new(MONEY);
-    assert_eq!(epoch(&book).owed, BTreeMap::from([(LTC, money), (ETH, money), (usdc, units)]));
-    let held = &epoch(&book).wallets[&ETH_WALLET].assets;
+    assert_eq!(epoch(&ledger).owed, BTreeMap::from([(LTC, money), (ETH, money), (usdc, units)]));
+    let held = &epoch(&ledger).wallets[&ETH_WALLET].assets;
     let held: Vec<_> =
         held.iter().map(|HeldAsset { asset, ledger, .. }| (*asset, *ledger)).collect();
     assert_eq!(held, [(ETH, money), (usdc, units)]);
 
-    let both = counted(&book, ETH_WALLET, 990, 10);
+    let both = counted(&ledger, ETH_WALLET, 990, 10);
     let mut fewer = both.clone();
     fewer.wallets.get_mut(&ETH_WALLET).unwrap().remove(&usdc);
-    book.refused(Command::CountReserves(fewer), Rule::ReservesState);
-    let more = counted(&book, ETH_WALLET, 0, 1_001);
-    book.refused(Command::CountReserves(more), Rule::ReservesState);
-    book.put(Command::CountReserves(both)).unwrap();
-    book.put(Command::ProveReserves(proven(&book, ETH_WALLET))).unwrap();
-    let totals = epoch(&book).totals().unwrap();
+    ledger.refused(Command::CountReserves(fewer), Rule::ReservesState);
+    let more = counted(&ledger, ETH_WALLET, 0, 1_001);
+    ledger.refused(Command::CountReserves(more), Rule::ReservesState);
+    ledger.execute(Command::CountReserves(both)).unwrap();
+    ledger.execute(Command::ProveReserves(proven(&ledger, ETH_WALLET))).unwrap();
+    let totals = epoch(&ledger).totals().unwrap();
     assert_eq!(totals[&usdc].held, Amount::new(990));
     assert_eq!(totals[&ETH].held, Amount::new(MONEY - 10));
 }
 
 #[test]
 fn clients_read_a_tokens_contract_and_decimals() {
-    let mut book = with_a_token();
-    book.put(Command::CommitReserves(trees(&book))).unwrap();
-    let assets = epoch(&book).assets();
+    let mut ledger = with_a_token();
+    ledger.execute(Command::CommitReserves(trees(&ledger))).unwrap();
+    let assets = epoch(&ledger).assets();
     let decimals: Vec<_> =
         assets.iter().map(|asset| (asset.asset.as_str(), asset.decimals)).collect();
     let usdc = format!("ethereum-dev/usdc erc20:{}", tokens::CONTRACT);
@@ -205,107 +205,107 @@ fn clients_read_a_tokens_contract_and_decimals() {
 /// A reorganisation took back a deposit that the client had spent in part.
 #[test]
 fn what_a_client_owes_lowers_no_total() {
-    let mut book = Book::with_wallets();
-    let deposit = book.deposit(LTC_WALLET, 1, 5_000);
-    book.start_signing(1, LTC_WALLET, 3_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    let claim = book.state.accounts[&LTC_ACCOUNT].claim().unwrap();
+    let mut ledger = TestLedger::with_wallets();
+    let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
+    ledger.start_signing(1, LTC_WALLET, 3_000);
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    let claim = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap();
     let owed = Amount::new(4_000);
     assert_eq!((claim.total, claim.shortfall), (owed, owed));
-    open(&mut book, 7);
-    assert_eq!(epoch(&book).owed, BTreeMap::from([(LTC, owed)]));
+    open(&mut ledger, 7);
+    assert_eq!(epoch(&ledger).owed, BTreeMap::from([(LTC, owed)]));
 }
 
 #[test]
 fn one_epoch_is_open_at_a_time() {
-    let mut book = Book::with_officers();
-    book.put(propose(&book, 1, ProveReserves {}.into())).unwrap();
-    book.put(propose(&book, 2, ProveReserves {}.into())).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    book.refused(propose(&book, 3, ProveReserves {}.into()), Rule::ReservesState);
-    book.approve(proposal_id(2), &[ANN]);
-    book.refused(book.answer(proposal_id(2), BEN, Answer::Approve), Rule::ReservesState);
+    let mut ledger = TestLedger::with_officers();
+    ledger.execute(propose(&ledger, 1, ProveReserves {}.into())).unwrap();
+    ledger.execute(propose(&ledger, 2, ProveReserves {}.into())).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger.refused(propose(&ledger, 3, ProveReserves {}.into()), Rule::ReservesState);
+    ledger.approve(proposal_id(2), &[ANN]);
+    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), Rule::ReservesState);
 }
 
 #[test]
 fn an_institution_that_owes_nothing_has_nothing_to_prove() {
-    let mut book = Book::with_wallets();
-    book.refused(propose(&book, 1, ProveReserves {}.into()), Rule::ReservesState);
+    let mut ledger = TestLedger::with_wallets();
+    ledger.refused(propose(&ledger, 1, ProveReserves {}.into()), Rule::ReservesState);
 }
 
 #[test]
 fn the_trees_of_an_epoch_cannot_change() {
-    let mut book = Book::with_officers();
-    open(&mut book, 1);
-    let roots = trees(&book);
+    let mut ledger = TestLedger::with_officers();
+    open(&mut ledger, 1);
+    let roots = trees(&ledger);
     let mut fewer = roots.clone();
     fewer.trees.remove(&ETH);
-    book.refused(Command::CommitReserves(fewer), Rule::ReservesState);
-    book.put(Command::CommitReserves(roots.clone())).unwrap();
-    assert_eq!(book.put(Command::CommitReserves(roots.clone())).unwrap(), []);
+    ledger.refused(Command::CommitReserves(fewer), Rule::ReservesState);
+    ledger.execute(Command::CommitReserves(roots.clone())).unwrap();
+    assert_eq!(ledger.execute(Command::CommitReserves(roots.clone())).unwrap(), []);
     let mut other = roots;
     other.trees.get_mut(&LTC).unwrap().root = Digest([9; 32]);
-    book.refused(Command::CommitReserves(other), Rule::ReservesState);
+    ledger.refused(Command::CommitReserves(other), Rule::ReservesState);
 }
 
 #[test]
 fn funds_beyond_the_log_never_count() {
-    let mut book = committed();
-    book.put(Command::CountReserves(counted(&book, LTC_WALLET, 9 * MONEY, 0))).unwrap();
-    book.put(Command::ProveReserves(proven(&book, LTC_WALLET))).unwrap();
+    let mut ledger = committed();
+    ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, 9 * MONEY, 0))).unwrap();
+    ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     let money = Amount::new(MONEY);
     let total = Total { owed: money, held: money, unproven: Amount::ZERO };
-    assert_eq!(epoch(&book).totals().unwrap()[&LTC], total);
+    assert_eq!(epoch(&ledger).totals().unwrap()[&LTC], total);
 }
 
 #[test]
 fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
-    let mut book = committed();
-    let more = counted(&book, LTC_WALLET, 0, MONEY + 1);
-    book.refused(Command::CountReserves(more), Rule::ReservesState);
-    book.put(Command::CountReserves(counted(&book, LTC_WALLET, MONEY - 5, 5))).unwrap();
+    let mut ledger = committed();
+    let more = counted(&ledger, LTC_WALLET, 0, MONEY + 1);
+    ledger.refused(Command::CountReserves(more), Rule::ReservesState);
+    ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, MONEY - 5, 5))).unwrap();
     // A later look can't replace the one for which keys sign.
-    let later = counted(&book, LTC_WALLET, MONEY, 0);
-    assert_eq!(book.put(Command::CountReserves(later)).unwrap(), []);
-    book.put(Command::ProveReserves(proven(&book, LTC_WALLET))).unwrap();
-    assert_eq!(epoch(&book).totals().unwrap()[&LTC].held, Amount::new(MONEY - 5));
+    let later = counted(&ledger, LTC_WALLET, MONEY, 0);
+    assert_eq!(ledger.execute(Command::CountReserves(later)).unwrap(), []);
+    ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
+    assert_eq!(epoch(&ledger).totals().unwrap()[&LTC].held, Amount::new(MONEY - 5));
 }
 
 #[test]
 fn a_keys_signature_counts_for_one_epoch() {
-    let mut book = committed();
-    let first = proven(&book, LTC_WALLET);
-    book.refused(Command::ProveReserves(first), Rule::ReservesState);
-    let mut book = looked_at();
-    let right = proven(&book, LTC_WALLET);
+    let mut ledger = committed();
+    let first = proven(&ledger, LTC_WALLET);
+    ledger.refused(Command::ProveReserves(first), Rule::ReservesState);
+    let mut ledger = looked_at();
+    let right = proven(&ledger, LTC_WALLET);
     for wrong in [
         Proven { epoch: 2, ..right.clone() },
         Proven { signature: String::new(), ..right.clone() },
         Proven { signature: "7".repeat(2_001), ..right.clone() },
     ] {
-        book.refused(Command::ProveReserves(wrong), Rule::ReservesState);
+        ledger.refused(Command::ProveReserves(wrong), Rule::ReservesState);
     }
-    book.put(Command::ProveReserves(right)).unwrap();
-    book.put(seal(1, 1)).unwrap();
-    open(&mut book, 2);
-    assert!(!epoch(&book).wallets[&LTC_WALLET].is_proven(), "an old signature counts again");
+    ledger.execute(Command::ProveReserves(right)).unwrap();
+    ledger.execute(seal(1, 1)).unwrap();
+    open(&mut ledger, 2);
+    assert!(!epoch(&ledger).wallets[&LTC_WALLET].is_proven(), "an old signature counts again");
 }
 
 #[test]
 fn only_a_complete_epoch_can_be_sealed() {
-    let mut book = Book::with_officers();
-    book.refused(seal(1, 0), Rule::ReservesState);
-    open(&mut book, 1);
-    book.refused(seal(1, 2), Rule::ReservesState);
-    let mut book = looked_at();
-    book.put(Command::ProveReserves(proven(&book, LTC_WALLET))).unwrap();
-    book.refused(seal(1, 0), Rule::ReservesState);
-    book.refused(seal(2, 1), Rule::ReservesState);
+    let mut ledger = TestLedger::with_officers();
+    ledger.refused(seal(1, 0), Rule::ReservesState);
+    open(&mut ledger, 1);
+    ledger.refused(seal(1, 2), Rule::ReservesState);
+    let mut ledger = looked_at();
+    ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
+    ledger.refused(seal(1, 0), Rule::ReservesState);
+    ledger.refused(seal(2, 1), Rule::ReservesState);
     let by_auditor = Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: AUDITOR };
-    book.refused(by_auditor, Rule::RoleMissing);
-    let assets = epoch(&book).assets();
-    let manifest = epoch(&book).manifest();
-    let events = book.put(seal(1, 1)).unwrap();
+    ledger.refused(by_auditor, Rule::RoleMissing);
+    let assets = epoch(&ledger).assets();
+    let manifest = epoch(&ledger).manifest();
+    let events = ledger.execute(seal(1, 1)).unwrap();
     let [Event::Reserves(ReservesEvent::Sealed(sealed))] = events.as_slice() else {
         panic!("{events:?}")
     };
@@ -315,18 +315,18 @@ fn only_a_complete_epoch_can_be_sealed() {
     assert_eq!(sealed.reserves, Digest::of(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));
     let root = sealed.root;
-    book.refused(seal(1, 1), Rule::ReservesState);
-    open(&mut book, 2);
-    let facts = book.state.reserves.facts(1, Digest::ZERO, book.now).unwrap();
+    ledger.refused(seal(1, 1), Rule::ReservesState);
+    open(&mut ledger, 2);
+    let facts = ledger.state.reserves.facts(1, Digest::ZERO, ledger.now).unwrap();
     assert_eq!((facts.number, facts.previous), (2, root));
 }
 
 /// A signature would show the wallet's address to everybody.
 #[test]
 fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
-    let book = all_proven();
-    let manifest = String::from_utf8(epoch(&book).manifest()).unwrap();
-    let Proven { signature, .. } = proven(&book, LTC_WALLET);
+    let ledger = all_proven();
+    let manifest = String::from_utf8(epoch(&ledger).manifest()).unwrap();
+    let Proven { signature, .. } = proven(&ledger, LTC_WALLET);
     assert!(!manifest.contains(&signature), "{manifest}");
     assert!(manifest.contains(&Digest::of(signature.as_bytes()).to_string()), "{manifest}");
 }
@@ -334,7 +334,7 @@ fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
 /// The published entry is next to the seal in the log, so its receipt contains the seal's hash.
 #[test]
 fn hidden_totals_cannot_be_guessed_from_what_is_published() {
-    let events = all_proven().put(hide(0)).unwrap();
+    let events = all_proven().execute(hide(0)).unwrap();
     let [published, Event::Reserves(ReservesEvent::Sealed(sealed))] = events.as_slice() else {
         panic!("{events:?}")
     };
@@ -348,74 +348,74 @@ fn hidden_totals_cannot_be_guessed_from_what_is_published() {
 
 #[test]
 fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
-    let mut book = looked_at();
-    book.put(Command::ProveReserves(proven(&book, LTC_WALLET))).unwrap();
-    book.refused(hide(1), Rule::ReservesState);
+    let mut ledger = looked_at();
+    ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
+    ledger.refused(hide(1), Rule::ReservesState);
 }
 
 /// A log whose policy has opened an epoch.
-pub(crate) fn scheduled() -> Book {
+pub(crate) fn scheduled() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.reserves_every_s = Some(86_400);
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    let mut book = book.create_wallets().fund();
-    book.put(Command::OpenReserves).unwrap();
-    book
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut ledger = ledger.create_wallets().fund();
+    ledger.execute(Command::OpenReserves).unwrap();
+    ledger
 }
 
 #[test]
 fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
-    Book::with_officers().refused(Command::OpenReserves, Rule::ReservesState);
-    let mut book = scheduled();
-    book.refused(Command::OpenReserves, Rule::ReservesState);
+    TestLedger::with_officers().refused(Command::OpenReserves, Rule::ReservesState);
+    let mut ledger = scheduled();
+    ledger.refused(Command::OpenReserves, Rule::ReservesState);
     let reason = "a test".to_owned();
-    book.put(Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason })).unwrap();
-    book.wait(86_399);
-    book.refused(Command::OpenReserves, Rule::ReservesState);
-    book.wait(1);
-    book.put(Command::OpenReserves).unwrap();
-    assert_eq!(epoch(&book).number, 2);
+    ledger.execute(Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason })).unwrap();
+    ledger.wait(86_399);
+    ledger.refused(Command::OpenReserves, Rule::ReservesState);
+    ledger.wait(1);
+    ledger.execute(Command::OpenReserves).unwrap();
+    assert_eq!(epoch(&ledger).number, 2);
 }
 
 #[test]
 fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
-    let mut book = looked_at();
+    let mut ledger = looked_at();
     let remark = |person, remark| Command::RemarkReserves(remarked(1, person, remark));
-    book.refused(remark(AUDITOR, Remark::Confirmed), Rule::ReservesState);
-    book.put(seal(1, 2)).unwrap();
+    ledger.refused(remark(AUDITOR, Remark::Confirmed), Rule::ReservesState);
+    ledger.execute(seal(1, 2)).unwrap();
     for (person, remark_kind) in [
         (OLA, Remark::Confirmed),
         (OLA, Remark::Disputed),
         (AUDITOR, Remark::Delivered),
         (CAT, Remark::Delivered),
     ] {
-        book.refused(remark(person, remark_kind), Rule::RoleMissing);
+        ledger.refused(remark(person, remark_kind), Rule::RoleMissing);
     }
     for (person, remark_kind) in [(OLA, Remark::Delivered), (AUDITOR, Remark::Disputed)] {
-        assert_eq!(book.put(remark(person, remark_kind)).unwrap().len(), 1);
+        assert_eq!(ledger.execute(remark(person, remark_kind)).unwrap().len(), 1);
     }
 }
 
 #[test]
 fn forged_steps_of_an_epoch_are_refused() {
-    let mut book = committed();
-    book.refused(seal(1, 0), Rule::ReservesState);
-    let unlooked = counted(&book, LTC_WALLET, MONEY, MONEY + 1);
-    book.refused(Command::CountReserves(unlooked), Rule::ReservesState);
-    book.refused(Command::ProveReserves(proven(&book, LTC_WALLET)), Rule::ReservesState);
+    let mut ledger = committed();
+    ledger.refused(seal(1, 0), Rule::ReservesState);
+    let unlooked = counted(&ledger, LTC_WALLET, MONEY, MONEY + 1);
+    ledger.refused(Command::CountReserves(unlooked), Rule::ReservesState);
+    ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), Rule::ReservesState);
     let reason = "nobody asked".to_owned();
     let aborted = Aborted { epoch: 1, person: AUDITOR, reason };
-    book.refused(Command::AbortReserves(aborted), Rule::RoleMissing);
+    ledger.refused(Command::AbortReserves(aborted), Rule::RoleMissing);
     let remarked = remarked(1, AUDITOR, Remark::Confirmed);
-    book.refused(Command::RemarkReserves(remarked), Rule::ReservesState);
+    ledger.refused(Command::RemarkReserves(remarked), Rule::ReservesState);
 }
 
 #[test]
 fn a_key_signs_for_an_epoch_its_liabilities_and_a_block() {
-    let book = looked_at();
-    let text = statement::reserve_proof(LOG, epoch(&book), LTC_WALLET).unwrap();
+    let ledger = looked_at();
+    let text = statement::reserve_proof(LOG, epoch(&ledger), LTC_WALLET).unwrap();
     same_text("reserve-proof.v1.txt", &text);
-    let book = committed();
-    assert_eq!(statement::reserve_proof(LOG, epoch(&book), LTC_WALLET), None);
+    let ledger = committed();
+    assert_eq!(statement::reserve_proof(LOG, epoch(&ledger), LTC_WALLET), None);
 }

@@ -2,7 +2,7 @@
 //! once. The certificate says where it goes on, and the quorum signs it. Each resumption has a new
 //! number, which is in the name of the log's checkpoints, so that two histories never share a name.
 
-use crate::{book::*, names::*};
+use crate::{ledger::*, names::*};
 use strongroom_domain::{
     Command, Digest, PersonId, Position, Rule,
     charter::{LogResumed, ResumptionSignature},
@@ -10,10 +10,10 @@ use strongroom_domain::{
 };
 
 fn refused(change: impl FnOnce(&mut LogResumed), rule: Rule) {
-    let mut book = Book::founded();
-    let mut certificate = book.certificate(1, &[ANN, BEN]);
+    let mut ledger = TestLedger::founded();
+    let mut certificate = ledger.certificate(1, &[ANN, BEN]);
     change(&mut certificate);
-    book.refused(Command::ResumeLog(certificate), rule);
+    ledger.refused(Command::ResumeLog(certificate), rule);
 }
 
 fn signed(certificate: &LogResumed, person: PersonId) -> ResumptionSignature {
@@ -24,16 +24,16 @@ fn signed(certificate: &LogResumed, person: PersonId) -> ResumptionSignature {
 
 #[test]
 fn a_log_goes_on_under_another_origin() {
-    let mut book = Book::founded();
+    let mut ledger = TestLedger::founded();
     for number in 1..=2 {
-        let certificate = book.certificate(number, &[ANN, CAT]);
-        book.put(Command::ResumeLog(certificate)).unwrap();
-        let standing = book.state.charter.in_force().unwrap();
+        let certificate = ledger.certificate(number, &[ANN, CAT]);
+        ledger.execute(Command::ResumeLog(certificate)).unwrap();
+        let standing = ledger.state.charter.in_force().unwrap();
         assert_eq!(standing.origin(), format!("strongroom/{LOG}/{number}"));
     }
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    book.put(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
 }
 
 #[test]
@@ -75,33 +75,33 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
         );
     }
     refused(|c| c.resumption.abandoned.position = Position::LAST, Rule::ApprovalSignature);
-    let mut book = Book::founded();
-    let certificate = book.certificate(1, &[ANN, BEN]);
-    book.put(Command::ResumeLog(certificate.clone())).unwrap();
-    book.refused(Command::ResumeLog(certificate), Rule::LogResumption);
+    let mut ledger = TestLedger::founded();
+    let certificate = ledger.certificate(1, &[ANN, BEN]);
+    ledger.execute(Command::ResumeLog(certificate.clone())).unwrap();
+    ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
 }
 
 #[test]
 fn a_number_that_was_given_up_is_not_used_again() {
-    let mut book = Book::founded();
-    let certificate = book.certificate(3, &[ANN, BEN]);
-    book.put(Command::ResumeLog(certificate)).unwrap();
+    let mut ledger = TestLedger::founded();
+    let certificate = ledger.certificate(3, &[ANN, BEN]);
+    ledger.execute(Command::ResumeLog(certificate)).unwrap();
     for taken in [1, 3] {
-        let certificate = book.certificate(taken, &[ANN, BEN]);
-        book.refused(Command::ResumeLog(certificate), Rule::LogResumption);
+        let certificate = ledger.certificate(taken, &[ANN, BEN]);
+        ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
     }
-    let certificate = book.certificate(4, &[ANN, BEN]);
-    book.put(Command::ResumeLog(certificate)).unwrap();
-    assert!(book.state.charter.in_force().unwrap().origin().ends_with("/4"));
+    let certificate = ledger.certificate(4, &[ANN, BEN]);
+    ledger.execute(Command::ResumeLog(certificate)).unwrap();
+    assert!(ledger.state.charter.in_force().unwrap().origin().ends_with("/4"));
 }
 
 #[test]
 fn a_certificate_is_invalid_once_the_log_has_another_entry() {
-    let mut book = Book::founded();
-    let certificate = book.certificate(1, &[ANN, BEN]);
+    let mut ledger = TestLedger::founded();
+    let certificate = ledger.certificate(1, &[ANN, BEN]);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    book.put(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
-    book.refused(Command::ResumeLog(certificate), Rule::LogResumption);
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::TransferState);
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::TransferState);
 }

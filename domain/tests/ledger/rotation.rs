@@ -2,7 +2,7 @@
 //! that no account pays but the one for the fees. Nobody approves a sweep by itself. So the log accepts
 //! only sweeps to the approved successor, within the approved fees.
 
-use crate::{book::*, commands::*, institution::*, names::*, tokens};
+use crate::{commands::*, institution::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, Intent, KeyId, Network,
     ProposalId, Rule, Spends, Tokens, WalletId,
@@ -43,53 +43,55 @@ fn rotation(wallet: WalletId) -> Rotation {
     Rotation { wallet, successor, fees_from, fee_cap, fee_total }
 }
 
-fn propose(book: &Book, n: u128, rotation: Rotation) -> Command {
+fn propose(ledger: &TestLedger, n: u128, rotation: Rotation) -> Command {
     let proposal = rotation_proposal(n);
     let subject = Subject::Rotate(rotation);
-    Command::Propose { proposal, subject, maker: MAKER, expires_at: book.in_an_hour() }
+    Command::Propose { proposal, subject, maker: MAKER, expires_at: ledger.in_an_hour() }
 }
 
-fn rotate(book: &mut Book, n: u128, rotation: Rotation) {
-    book.put(propose(book, n, rotation)).unwrap();
-    book.approve(rotation_proposal(n), &[ANN, BEN]);
+fn rotate(ledger: &mut TestLedger, n: u128, rotation: Rotation) {
+    ledger.execute(propose(ledger, n, rotation)).unwrap();
+    ledger.approve(rotation_proposal(n), &[ANN, BEN]);
 }
 
 /// Two wallets with money, and three that can succeed them.
-fn ready() -> Book {
-    let mut book = Book::with_officers();
+fn ready() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
     let plan = |key, plan: CeremonyPlan| CeremonyPlan { key, ..plan };
-    book.make_key(plan(NEW_FROST, frost_plan()), 0xd1);
-    book.make_key(plan(NEW_TOKEN, token_plan()), 0xd2);
-    book.make_key(plan(OTHER_FROST, frost_plan()), 0xd3);
+    ledger.make_key(plan(NEW_FROST, frost_plan()), 0xd1);
+    ledger.make_key(plan(NEW_TOKEN, token_plan()), 0xd2);
+    ledger.make_key(plan(OTHER_FROST, frost_plan()), 0xd3);
     for (wallet, network, key) in [
         (NEW_LTC, Network::LITECOIN_REGTEST, NEW_FROST),
         (NEW_ETH, Network::ETHEREUM_DEV, NEW_TOKEN),
         (OTHER_LTC, Network::LITECOIN_REGTEST, OTHER_FROST),
     ] {
         let tier = Tier::Hot;
-        book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+        ledger
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .unwrap();
     }
-    book.put(derive(NEW_LTC, to_ltc(), Branch::Change, 0)).unwrap();
-    book.put(derive(NEW_ETH, to_eth(), Branch::Deposit, 0)).unwrap();
-    book.put(derive(OTHER_LTC, address("rltc1qother"), Branch::Change, 0)).unwrap();
+    ledger.execute(derive(NEW_LTC, to_ltc(), Branch::Change, 0)).unwrap();
+    ledger.execute(derive(NEW_ETH, to_eth(), Branch::Deposit, 0)).unwrap();
+    ledger.execute(derive(OTHER_LTC, address("rltc1qother"), Branch::Change, 0)).unwrap();
     let client = ClientId(Uuid::from_u128(0xc31));
     let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, person: MAKER };
-    book.put(open).unwrap();
+    ledger.execute(open).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let at = address("rltc1qbystander");
     let derived = AddressDerived { address: at.clone(), path, account: Some(BYSTANDER) };
-    book.put(Command::DeriveAddress { wallet: LTC_WALLET, derived }).unwrap();
+    ledger.execute(Command::DeriveAddress { wallet: LTC_WALLET, derived }).unwrap();
     let (_, usual) = seen(LTC_WALLET, 9, 50_000);
     let seen = strongroom_domain::deposit::DepositSeen { account: BYSTANDER, address: at, ..usual };
     let deposit = strongroom_domain::DepositId::of(Network::LITECOIN_REGTEST, &seen.place);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    book
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger
 }
 
 /// A sweep of everything that is free.
-fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
-    let holding = book.state.wallets[&wallet].holding().unwrap();
+fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
+    let holding = ledger.state.wallets[&wallet].holding().unwrap();
     let (coins, amount) = match &holding.funds {
         Funds::Coins(coins) => {
             let sum = coins.free.values().map(|coin| coin.amount.units()).sum();
@@ -125,9 +127,9 @@ fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
     MoveRequested { intent, internal }
 }
 
-fn spends(book: &Book, n: u8) -> Spends {
-    let Transfer::Approved(request) = &book.state.transfers[&transfer(n)] else { panic!("{n}") };
-    let holding = book.state.wallets[&request.intent.wallet].holding().unwrap();
+fn spends(ledger: &TestLedger, n: u8) -> Spends {
+    let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
+    let holding = ledger.state.wallets[&request.intent.wallet].holding().unwrap();
     match &holding.funds {
         Funds::Coins(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
@@ -135,16 +137,16 @@ fn spends(book: &Book, n: u8) -> Spends {
 }
 
 /// As [`sweep`], for so much of the wallet with a balance.
-fn sweep_of(book: &Book, n: u8, amount: u128, fee_cap: u128) -> Command {
-    let mut requested = sweep(book, n, ETH_WALLET);
+fn sweep_of(ledger: &TestLedger, n: u8, amount: u128, fee_cap: u128) -> Command {
+    let mut requested = sweep(ledger, n, ETH_WALLET);
     (requested.intent.amount, requested.intent.fee_cap) =
         (Amount::new(amount), Amount::new(fee_cap));
     Command::RequestMove(requested)
 }
 
-fn authorise(book: &Book, n: u8, wallet: WalletId) -> Command {
+fn authorise(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
     let attempt = attempt_of(wallet, 1);
-    let spends = spends(book, n);
+    let spends = spends(ledger, n);
     Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }
 }
 
@@ -160,39 +162,39 @@ fn arrived(n: u8, amount: Amount) -> Command {
 }
 
 /// Carries out a sweep, and returns its amount.
-fn carry_out(book: &mut Book, n: u8, wallet: WalletId) -> Amount {
-    let requested = sweep(book, n, wallet);
+fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
+    let requested = sweep(ledger, n, wallet);
     let amount = requested.intent.amount;
-    book.put(Command::RequestMove(requested)).unwrap();
-    book.put(authorise(book, n, wallet)).unwrap();
-    book.authorised(n, 1).unwrap();
-    book.put(signed(n, 1)).unwrap();
-    book.put(broadcast(n, 1)).unwrap();
-    book.put(arrived(n, amount)).unwrap();
+    ledger.execute(Command::RequestMove(requested)).unwrap();
+    ledger.execute(authorise(ledger, n, wallet)).unwrap();
+    ledger.authorised(n, 1).unwrap();
+    ledger.execute(signed(n, 1)).unwrap();
+    ledger.execute(broadcast(n, 1)).unwrap();
+    ledger.execute(arrived(n, amount)).unwrap();
     amount
 }
 
 /// A log with every event of a rotation.
-pub(crate) fn everything() -> Book {
-    let mut book = ready();
+pub(crate) fn everything() -> TestLedger {
+    let mut ledger = ready();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-        rotate(&mut book, n.into(), rotation(wallet));
-        carry_out(&mut book, n, wallet);
-        book.put(Command::RetireKey { wallet }).unwrap();
+        rotate(&mut ledger, n.into(), rotation(wallet));
+        carry_out(&mut ledger, n, wallet);
+        ledger.execute(Command::RetireKey { wallet }).unwrap();
     }
-    book
+    ledger
 }
 
-fn claim(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn claim(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
-fn custody(book: &Book, wallet: WalletId) -> i128 {
-    book.debit_balance(LedgerAccount::Custody(wallet))
+fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
+    ledger.debit_balance(LedgerAccount::Custody(wallet))
 }
 
-fn funds(book: &Book, wallet: WalletId) -> i128 {
-    let amount = match &book.state.wallets[&wallet].holding().unwrap().funds {
+fn funds(ledger: &TestLedger, wallet: WalletId) -> i128 {
+    let amount = match &ledger.state.wallets[&wallet].holding().unwrap().funds {
         Funds::Coins(coins) => {
             let reserved = coins.reserved.values().flat_map(|mine| mine.values());
             coins.free.values().chain(reserved).map(|coin| coin.amount.units()).sum()
@@ -204,79 +206,79 @@ fn funds(book: &Book, wallet: WalletId) -> i128 {
 
 #[test]
 fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
-    let mut book = ready();
+    let mut ledger = ready();
     for (n, wallet, to) in [(1, LTC_WALLET, NEW_LTC), (2, ETH_WALLET, NEW_ETH)] {
-        let held = funds(&book, wallet);
+        let held = funds(&ledger, wallet);
         let payer = rotation(wallet).fees_from;
-        let before = (claim(&book, payer), claim(&book, BYSTANDER));
-        rotate(&mut book, n.into(), rotation(wallet));
-        carry_out(&mut book, n, wallet);
-        assert_eq!((claim(&book, payer), claim(&book, BYSTANDER)), (before.0 - 500, before.1));
-        assert_eq!((funds(&book, wallet), funds(&book, to)), (0, held - 500));
-        assert_eq!((custody(&book, wallet), custody(&book, to)), (0, held - 500));
+        let before = (claim(&ledger, payer), claim(&ledger, BYSTANDER));
+        rotate(&mut ledger, n.into(), rotation(wallet));
+        carry_out(&mut ledger, n, wallet);
+        assert_eq!((claim(&ledger, payer), claim(&ledger, BYSTANDER)), (before.0 - 500, before.1));
+        assert_eq!((funds(&ledger, wallet), funds(&ledger, to)), (0, held - 500));
+        assert_eq!((custody(&ledger, wallet), custody(&ledger, to)), (0, held - 500));
     }
 }
 
 #[test]
 fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(LTC_WALLET));
-    let requested = sweep(&book, 1, LTC_WALLET);
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
+    let requested = sweep(&ledger, 1, LTC_WALLET);
     let amount = requested.intent.amount;
-    book.put(Command::RequestMove(requested)).unwrap();
-    book.put(authorise(&book, 1, LTC_WALLET)).unwrap();
-    book.put(signed(1, 1)).unwrap();
+    ledger.execute(Command::RequestMove(requested)).unwrap();
+    ledger.execute(authorise(&ledger, 1, LTC_WALLET)).unwrap();
+    ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { transfer, confirmed, .. } = arrived(1, amount) else {
         unreachable!()
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
     let change = vec![Coin::new(confirmed.outpoint(), confirmed.paid, path)];
-    book.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::InternalMove);
-    book.put(arrived(1, amount)).unwrap();
+    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::InternalMove);
+    ledger.execute(arrived(1, amount)).unwrap();
 }
 
 #[test]
 fn wallets_hold_what_is_owed_at_every_step() {
-    let mut book = ready();
-    let balanced = |book: &Book| {
+    let mut ledger = ready();
+    let balanced = |ledger: &TestLedger| {
         for (wallets, asset) in [
             ([LTC_WALLET, NEW_LTC, OTHER_LTC].as_slice(), LTC),
             ([ETH_WALLET, NEW_ETH].as_slice(), ETH),
         ] {
-            let held: i128 = wallets.iter().map(|wallet| funds(book, *wallet)).sum();
-            let booked: i128 = wallets.iter().map(|wallet| custody(book, *wallet)).sum();
-            let claims = book.state.accounts.values().map(|account| account.claim().unwrap());
+            let held: i128 = wallets.iter().map(|wallet| funds(ledger, *wallet)).sum();
+            let booked: i128 = wallets.iter().map(|wallet| custody(ledger, *wallet)).sum();
+            let claims = ledger.state.accounts.values().map(|account| account.claim().unwrap());
             let owed: u128 =
                 claims.filter(|claim| claim.asset == asset).map(|claim| claim.total.units()).sum();
             assert_eq!((held, booked), (i128::try_from(owed).unwrap(), held));
         }
     };
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-        rotate(&mut book, n.into(), rotation(wallet));
-        let requested = sweep(&book, n, wallet);
+        rotate(&mut ledger, n.into(), rotation(wallet));
+        let requested = sweep(&ledger, n, wallet);
         let amount = requested.intent.amount;
-        book.put(Command::RequestMove(requested)).unwrap();
-        balanced(&book);
-        let steps = [authorise(&book, n, wallet), signed(n, 1), broadcast(n, 1)];
+        ledger.execute(Command::RequestMove(requested)).unwrap();
+        balanced(&ledger);
+        let steps = [authorise(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
         // A reorganisation undoes it, and then it confirms again.
         let undone = Command::ReorganiseTransfer { transfer: transfer(n) };
         let ends = [arrived(n, amount), undone, arrived(n, amount)];
         for step in steps.into_iter().chain(ends) {
-            book.put(step).unwrap();
-            balanced(&book);
+            ledger.execute(step).unwrap();
+            balanced(&ledger);
         }
     }
 }
 
 #[test]
 fn only_a_rotation_allows_sweeps_and_only_as_approved() {
-    let mut book = ready();
-    let request = sweep(&book, 1, LTC_WALLET);
-    book.refused(Command::RequestMove(request), Rule::InternalMove);
-    book.put(propose(&book, 1, rotation(LTC_WALLET))).unwrap();
-    book.refused(Command::RequestMove(sweep(&book, 1, LTC_WALLET)), Rule::InternalMove);
-    book.approve(rotation_proposal(1), &[ANN, BEN]);
-    let right = sweep(&book, 1, LTC_WALLET);
+    let mut ledger = ready();
+    let request = sweep(&ledger, 1, LTC_WALLET);
+    ledger.refused(Command::RequestMove(request), Rule::InternalMove);
+    ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
+    ledger.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), Rule::InternalMove);
+    ledger.approve(rotation_proposal(1), &[ANN, BEN]);
+    let right = sweep(&ledger, 1, LTC_WALLET);
     let intent = |change: &dyn Fn(&mut Intent)| {
         let mut other = right.clone();
         change(&mut other.intent);
@@ -307,196 +309,196 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         internal(&|internal| internal.utxos = Vec::new()),
     ];
     for requested in wrong {
-        book.refused(Command::RequestMove(requested), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(requested), Rule::InternalMove);
     }
-    book.put(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestMove(right)).unwrap();
 }
 
 #[test]
 fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(ETH_WALLET));
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, fee_cap) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        book.refused(sweep_of(&book, 1, amount, fee_cap), Rule::InternalMove);
+        ledger.refused(sweep_of(&ledger, 1, amount, fee_cap), Rule::InternalMove);
     }
-    book.put(sweep_of(&book, 1, 21_000, 1_000)).unwrap();
+    ledger.execute(sweep_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
-    book.put(authorise(&book, 1, ETH_WALLET)).unwrap();
-    let Command::AuthoriseAttempt { attempt, spends, .. } = book.attempt(1, 2) else {
+    ledger.execute(authorise(&ledger, 1, ETH_WALLET)).unwrap();
+    let Command::AuthoriseAttempt { attempt, spends, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
     let attempt = AttemptAuthorised { fee: Amount::new(1_001), ..attempt };
     let bumped = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
-    book.refused(bumped, Rule::FeeCap);
+    ledger.refused(bumped, Rule::FeeCap);
 }
 
 #[test]
 fn all_sweeps_of_a_rotation_cost_no_more_than_people_approved() {
-    let mut book = ready();
+    let mut ledger = ready();
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
-    rotate(&mut book, 1, total(1_900));
+    rotate(&mut ledger, 1, total(1_900));
     // A sweep counts with its cap while it is under way, and then with the highest fee that an
     // attempt was authorised for: 500. What the server says afterwards doesn't count.
     for n in 1..=2 {
-        book.put(sweep_of(&book, n, 30_000, 1_000)).unwrap();
-        book.refused(sweep_of(&book, 10, 30_000, 1_000), Rule::Budget);
-        book.put(authorise(&book, n, ETH_WALLET)).unwrap();
-        let Command::AuthoriseAttempt { transfer, spends, .. } = book.attempt(n, 2) else {
+        ledger.execute(sweep_of(&ledger, n, 30_000, 1_000)).unwrap();
+        ledger.refused(sweep_of(&ledger, 10, 30_000, 1_000), Rule::Budget);
+        ledger.execute(authorise(&ledger, n, ETH_WALLET)).unwrap();
+        let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(n, 2) else {
             unreachable!()
         };
         let same = attempt_of(ETH_WALLET, 1);
         let attempt = AttemptAuthorised { attempt: 2, fee: Amount::new(1), ..same };
-        book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-        book.put(signed(n, 2)).unwrap();
+        ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+        ledger.execute(signed(n, 2)).unwrap();
         let Command::ConfirmTransfer { confirmed, change, .. } = confirm(n, 2, 29_999, None) else {
             unreachable!()
         };
         let confirmed = Confirmed { fee: Amount::new(1), ..confirmed };
-        book.put(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
+        ledger.execute(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
     }
-    assert_eq!(book.state.budgets[&ETH_WALLET].authorised(), Amount::new(1_000));
-    book.refused(sweep_of(&book, 4, 30_000, 901), Rule::Budget);
+    assert_eq!(ledger.state.budgets[&ETH_WALLET].authorised(), Amount::new(1_000));
+    ledger.refused(sweep_of(&ledger, 4, 30_000, 901), Rule::Budget);
     // Earlier sweeps count towards the total, so a second rotation needs a higher one.
-    book.refused(propose(&book, 2, total(1_999)), Rule::RotationInvalid);
-    rotate(&mut book, 2, total(2_000));
-    book.put(sweep_of(&book, 4, 30_000, 1_000)).unwrap();
+    ledger.refused(propose(&ledger, 2, total(1_999)), Rule::RotationInvalid);
+    rotate(&mut ledger, 2, total(2_000));
+    ledger.execute(sweep_of(&ledger, 4, 30_000, 1_000)).unwrap();
 }
 
 /// Returns the account's own address in the successor, which is on no allowlist.
-fn own_address(book: &mut Book) -> Address {
+fn own_address(ledger: &mut TestLedger) -> Address {
     let own = address("rltc1qown");
     let path = AddressPath { branch: Branch::Deposit, index: 0 };
     let derived = AddressDerived { address: own.clone(), path, account: Some(LTC_ACCOUNT) };
-    book.put(Command::DeriveAddress { wallet: NEW_LTC, derived }).unwrap();
+    ledger.execute(Command::DeriveAddress { wallet: NEW_LTC, derived }).unwrap();
     own
 }
 
 #[test]
 fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(LTC_WALLET));
-    carry_out(&mut book, 1, LTC_WALLET);
-    book.deposit(LTC_WALLET, 7, 20_999);
-    let left = |book: &Book| {
-        let holding = book.state.wallets[&LTC_WALLET].holding().unwrap();
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
+    carry_out(&mut ledger, 1, LTC_WALLET);
+    ledger.deposit(LTC_WALLET, 7, 20_999);
+    let left = |ledger: &TestLedger| {
+        let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
         holding.left_behind(LTC, &Tokens::default())
     };
-    assert_eq!(left(&book), Some(Amount::new(20_999)));
-    book.put(Command::RetireKey { wallet: LTC_WALLET }).unwrap();
+    assert_eq!(left(&ledger), Some(Amount::new(20_999)));
+    ledger.execute(Command::RetireKey { wallet: LTC_WALLET }).unwrap();
     // More than there is, and an address that is neither on the allowlist nor the account's own.
-    book.refused(book.request(2, LTC_WALLET, 21_000), Rule::WalletRotated);
-    let to = |book: &Book, n, destination: Address| {
+    ledger.refused(ledger.request(2, LTC_WALLET, 21_000), Rule::WalletRotated);
+    let to = |ledger: &TestLedger, n, destination: Address| {
         let Command::RequestTransfer { intent, proposal, maker, expires_at } =
-            book.request(n, LTC_WALLET, 10_000)
+            ledger.request(n, LTC_WALLET, 10_000)
         else {
             unreachable!()
         };
         let intent = Intent { destination, ..intent };
         Command::RequestTransfer { intent, proposal, maker, expires_at }
     };
-    let own = own_address(&mut book);
-    book.put(to(&book, 2, to_ltc())).unwrap();
-    assert_eq!(book.state.transfers[&transfer(2)].name(), "refused");
+    let own = own_address(&mut ledger);
+    ledger.execute(to(&ledger, 2, to_ltc())).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(2)].name(), "refused");
     for (n, destination) in [(3, address("rltc1qexchange")), (4, own)] {
-        book.put(to(&book, n, destination)).unwrap();
-        book.approve(transfer_proposal(n), &[ANN, BEN]);
-        book.put(book.attempt(n, 1)).unwrap();
-        book.authorised(n, 1).unwrap();
-        book.put(book.fail(n)).unwrap();
+        ledger.execute(to(&ledger, n, destination)).unwrap();
+        ledger.approve(transfer_proposal(n), &[ANN, BEN]);
+        ledger.execute(ledger.attempt(n, 1)).unwrap();
+        ledger.authorised(n, 1).unwrap();
+        ledger.execute(ledger.fail(n)).unwrap();
     }
 }
 
 #[test]
 fn a_wallet_cannot_get_another_successor() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(LTC_WALLET));
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };
-    book.refused(propose(&book, 2, other), Rule::WalletRotated);
-    book.refused(propose(&book, 2, rotation(LTC_WALLET)), Rule::WalletRotated);
+    ledger.refused(propose(&ledger, 2, other), Rule::WalletRotated);
+    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), Rule::WalletRotated);
     let dearer = Rotation { fee_cap: Amount::new(2_000), ..rotation(LTC_WALLET) };
-    rotate(&mut book, 2, dearer);
-    assert_eq!(sweep(&book, 1, LTC_WALLET).intent.fee_cap, Amount::new(2_000));
+    rotate(&mut ledger, 2, dearer);
+    assert_eq!(sweep(&ledger, 1, LTC_WALLET).intent.fee_cap, Amount::new(2_000));
 }
 
 #[test]
 fn a_successor_is_another_wallet_in_use_on_the_same_network() {
-    let mut book = ready();
+    let mut ledger = ready();
     let rotation_to = |successor| Rotation { successor, ..rotation(LTC_WALLET) };
-    book.refused(propose(&book, 1, rotation_to(LTC_WALLET)), Rule::RotationInvalid);
-    book.refused(propose(&book, 1, rotation_to(NEW_ETH)), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, rotation_to(LTC_WALLET)), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, rotation_to(NEW_ETH)), Rule::RotationInvalid);
     let fees = Rotation { fees_from: ETH_ACCOUNT, ..rotation(LTC_WALLET) };
-    book.refused(propose(&book, 1, fees), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, fees), Rule::RotationInvalid);
     let free = Rotation { fee_cap: Amount::ZERO, ..rotation(LTC_WALLET) };
-    book.refused(propose(&book, 1, free), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, free), Rule::RotationInvalid);
     let short = Rotation { fee_total: Amount::new(999), ..rotation(LTC_WALLET) };
-    book.refused(propose(&book, 1, short), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, short), Rule::RotationInvalid);
     let further = Rotation { wallet: NEW_LTC, successor: OTHER_LTC, ..rotation(LTC_WALLET) };
-    rotate(&mut book, 1, further);
-    book.refused(propose(&book, 2, rotation(LTC_WALLET)), Rule::RotationInvalid);
+    rotate(&mut ledger, 1, further);
+    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), Rule::RotationInvalid);
 }
 
 #[test]
 fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
-    let mut book = ready();
-    book.approve_transfer(5, LTC_WALLET, 1_000);
-    rotate(&mut book, 1, rotation(LTC_WALLET));
-    book.refused(book.request(6, LTC_WALLET, 1_000), Rule::WalletRotated);
+    let mut ledger = ready();
+    ledger.approve_transfer(5, LTC_WALLET, 1_000);
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
+    ledger.refused(ledger.request(6, LTC_WALLET, 1_000), Rule::WalletRotated);
     let next = derive(LTC_WALLET, address("rltc1qnext"), Branch::Deposit, 2);
-    book.refused(next, Rule::WalletRotated);
+    ledger.refused(next, Rule::WalletRotated);
     // A transfer that was approved before can finish.
-    book.put(book.attempt(5, 1)).unwrap();
-    book.authorised(5, 1).unwrap();
+    ledger.execute(ledger.attempt(5, 1)).unwrap();
+    ledger.authorised(5, 1).unwrap();
 }
 
 /// It still sweeps late deposits.
 #[test]
 fn a_key_is_retired_once_its_wallet_is_swept() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(LTC_WALLET));
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
-    book.refused(retire.clone(), Rule::InternalMove);
-    book.put(Command::RequestMove(sweep(&book, 1, LTC_WALLET))).unwrap();
-    book.put(authorise(&book, 1, LTC_WALLET)).unwrap();
-    book.refused(retire.clone(), Rule::InternalMove);
-    let Transfer::Signing(attempts) = &book.state.transfers[&transfer(1)] else { panic!() };
+    ledger.refused(retire.clone(), Rule::InternalMove);
+    ledger.execute(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET))).unwrap();
+    ledger.execute(authorise(&ledger, 1, LTC_WALLET)).unwrap();
+    ledger.refused(retire.clone(), Rule::InternalMove);
+    let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
     let amount = attempts.request.intent.amount;
-    book.put(signed(1, 1)).unwrap();
-    book.put(arrived(1, amount)).unwrap();
-    book.put(retire.clone()).unwrap();
-    assert!(book.put(retire).unwrap().is_empty());
-    let Key::Active(active) = &book.state.keys[&FROST_KEY] else { panic!() };
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.execute(arrived(1, amount)).unwrap();
+    ledger.execute(retire.clone()).unwrap();
+    assert!(ledger.execute(retire).unwrap().is_empty());
+    let Key::Active(active) = &ledger.state.keys[&FROST_KEY] else { panic!() };
     assert!(active.retired);
-    book.deposit(LTC_WALLET, 7, 70_000);
-    let late = carry_out(&mut book, 8, LTC_WALLET);
+    ledger.deposit(LTC_WALLET, 7, 70_000);
+    let late = carry_out(&mut ledger, 8, LTC_WALLET);
     assert_eq!(late, Amount::new(70_000));
 }
 
 #[test]
 fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
-    let mut book = ready();
-    tokens::admit(&mut book, "treasury");
-    tokens::receive(&mut book, 9, 1_000);
-    rotate(&mut book, 2, rotation(ETH_WALLET));
-    let token = |book: &Book, amount| {
-        let mut request = sweep(book, 2, ETH_WALLET);
+    let mut ledger = ready();
+    tokens::admit(&mut ledger, "treasury");
+    tokens::receive(&mut ledger, 9, 1_000);
+    rotate(&mut ledger, 2, rotation(ETH_WALLET));
+    let token = |ledger: &TestLedger, amount| {
+        let mut request = sweep(ledger, 2, ETH_WALLET);
         (request.intent.asset, request.intent.amount) = (tokens::usdc(), Amount::new(amount));
         request.intent.includes_fee = false;
         Command::RequestMove(request)
     };
     for wrong in [99, 1_001] {
-        book.refused(token(&book, wrong), Rule::InternalMove);
+        ledger.refused(token(&ledger, wrong), Rule::InternalMove);
     }
-    book.put(token(&book, 1_000)).unwrap();
-    book.put(authorise(&book, 2, ETH_WALLET)).unwrap();
-    book.authorised(2, 1).unwrap();
-    book.put(signed(2, 1)).unwrap();
-    book.put(confirm(2, 1, 1_000, None)).unwrap();
+    ledger.execute(token(&ledger, 1_000)).unwrap();
+    ledger.execute(authorise(&ledger, 2, ETH_WALLET)).unwrap();
+    ledger.authorised(2, 1).unwrap();
+    ledger.execute(signed(2, 1)).unwrap();
+    ledger.execute(confirm(2, 1, 1_000, None)).unwrap();
     let free = |wallet: WalletId| {
-        let holding = book.state.wallets[&wallet].holding().unwrap();
+        let holding = ledger.state.wallets[&wallet].holding().unwrap();
         holding.funds.free(tokens::usdc()).units()
     };
     assert_eq!((free(ETH_WALLET), free(NEW_ETH)), (0, 1_000));
-    assert_eq!(claim(&book, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");
+    assert_eq!(claim(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");
     // The transaction pays the successor's address, but it is nobody's deposit.
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);
@@ -508,16 +510,16 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let asset = tokens::usdc();
     let seen =
         strongroom_domain::deposit::DepositSeen { wallet, address, account, asset, place, ..usual };
-    book.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
 }
 
 #[test]
 fn a_sweep_is_nobodys_deposit() {
-    let mut book = ready();
-    rotate(&mut book, 2, rotation(ETH_WALLET));
-    book.put(Command::RequestMove(sweep(&book, 2, ETH_WALLET))).unwrap();
-    book.put(authorise(&book, 2, ETH_WALLET)).unwrap();
-    book.put(signed(2, 1)).unwrap();
+    let mut ledger = ready();
+    rotate(&mut ledger, 2, rotation(ETH_WALLET));
+    ledger.execute(Command::RequestMove(sweep(&ledger, 2, ETH_WALLET))).unwrap();
+    ledger.execute(authorise(&ledger, 2, ETH_WALLET)).unwrap();
+    ledger.execute(signed(2, 1)).unwrap();
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);
     let seen = strongroom_domain::deposit::DepositSeen {
@@ -527,31 +529,31 @@ fn a_sweep_is_nobodys_deposit() {
         ..usual
     };
     let deposit = strongroom_domain::DepositId::of(Network::ETHEREUM_DEV, &seen.place);
-    book.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
 }
 
 #[test]
 fn a_sweep_waits_for_freezes_and_does_not_count_in_limits() {
-    let mut book = ready();
-    rotate(&mut book, 1, rotation(LTC_WALLET));
+    let mut ledger = ready();
+    rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let freeze = strongroom_domain::FreezeId(Uuid::from_u128(0xf7));
     let scope = strongroom_domain::freeze::FreezeScope::Wallet(LTC_WALLET);
     let reason = "a report of theft".to_owned();
     let set = strongroom_domain::freeze::Set { freeze, scope, person: OLA, reason };
-    let mut frozen = book.clone();
-    frozen.put(Command::Freeze(set)).unwrap();
-    frozen.refused(Command::RequestMove(sweep(&book, 1, LTC_WALLET)), Rule::Frozen);
-    let before = book.state.usage.clone();
-    carry_out(&mut book, 1, LTC_WALLET);
-    assert_eq!(book.state.usage, before);
+    let mut frozen = ledger.clone();
+    frozen.execute(Command::Freeze(set)).unwrap();
+    frozen.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), Rule::Frozen);
+    let before = ledger.state.usage.clone();
+    carry_out(&mut ledger, 1, LTC_WALLET);
+    assert_eq!(ledger.state.usage, before);
 }
 
 #[test]
 fn approvers_read_where_everything_goes_and_who_pays() {
-    let mut book = ready();
-    book.put(propose(&book, 1, rotation(LTC_WALLET))).unwrap();
+    let mut ledger = ready();
+    ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
     let text =
-        book.statement(rotation_proposal(1), ANN, strongroom_domain::statement::Answer::Approve);
+        ledger.statement(rotation_proposal(1), ANN, strongroom_domain::statement::Answer::Approve);
     crate::golden::same_text("approve-rotate.v1.txt", &text);
     let from = LTC_WALLET.to_string();
     let to = NEW_LTC.to_string();

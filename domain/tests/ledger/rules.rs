@@ -1,7 +1,7 @@
 //! Policies in the whole ledger: requests are decided, recorded and counted, and every reader
 //! decides them again.
 
-use crate::{book::*, commands::*, institution::*, names::*, stuck};
+use crate::{commands::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
     Amount, ClientId, Command, Event, Network, ProposalId, Rule, Timestamp, decide,
     policy::{
@@ -26,19 +26,19 @@ fn two_a_day() -> PolicyRule {
 }
 
 /// An institution whose policy has these further rules.
-fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> Book {
+fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.extend(rules);
     charter.governance.policy = quorum(3, "treasury");
-    let mut book = Book::empty();
-    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    book.create_wallets().fund()
+    let mut ledger = TestLedger::empty();
+    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    ledger.create_wallets().fund()
 }
 
 /// Requests transfer `n`, and returns the events: three if the policy allows it, and two if it refuses.
-fn ask(book: &mut Book, n: u8, amount: u128) -> Vec<Event> {
-    let request = book.request(n, LTC_WALLET, amount);
-    book.put(request).unwrap()
+fn ask(ledger: &mut TestLedger, n: u8, amount: u128) -> Vec<Event> {
+    let request = ledger.request(n, LTC_WALLET, amount);
+    ledger.execute(request).unwrap()
 }
 
 fn requested(events: &[Event]) -> Requested {
@@ -57,18 +57,18 @@ pub(crate) fn refused_by(events: &[Event], rule: Rule, id: &str) {
     assert!(reason.starts_with(id), "{reason}");
 }
 
-pub(crate) fn tightened(book: &Book, change: impl FnOnce(&mut Policy)) -> Command {
-    let mut policy = book.state.charter.in_force().unwrap().policy.clone();
+pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -> Command {
+    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     change(&mut policy);
     Command::TightenPolicy { policy, person: OLA }
 }
 
 /// A log in which the kinds of rules that other histories lack allow and refuse transfers.
-pub(crate) fn allowed_and_refused() -> Book {
+pub(crate) fn allowed_and_refused() -> TestLedger {
     let for_ether =
         |rule| PolicyRule { scope: Scope { assets: [ETH].into(), ..Scope::default() }, ..rule };
-    let mut book = book_with_rules([
+    let mut ledger = book_with_rules([
         two_a_day(),
         rule("until-one", Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 780 }),
         rule("all-wait", Delay { seconds: 60 }),
@@ -76,20 +76,20 @@ pub(crate) fn allowed_and_refused() -> Book {
         for_ether(rule("no-ether", Demand::Forbid)),
         for_ether(rule("only-ours", Demand::OwnWallets)),
     ]);
-    book.put(book.request(1, ETH_WALLET, 1_000)).unwrap();
-    ask(&mut book, 2, 1_000);
-    book.approve(transfer_proposal(2), &[BEN, CAT]);
-    ask(&mut book, 3, 1_000);
-    refused_by(&ask(&mut book, 4, 1_000), Rule::Policy, "a-day");
-    book.wait(DAY + 7_200);
-    refused_by(&ask(&mut book, 5, 1_000), Rule::Policy, "until-one");
-    book
+    ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
+    ask(&mut ledger, 2, 1_000);
+    ledger.approve(transfer_proposal(2), &[BEN, CAT]);
+    ask(&mut ledger, 3, 1_000);
+    refused_by(&ask(&mut ledger, 4, 1_000), Rule::Policy, "a-day");
+    ledger.wait(DAY + 7_200);
+    refused_by(&ask(&mut ledger, 5, 1_000), Rule::Policy, "until-one");
+    ledger
 }
 
 #[test]
 fn the_log_and_the_proposal_name_every_rule_that_applied() {
-    let mut book = book_with_rules([two_a_day()]);
-    let events = ask(&mut book, 1, 1_000);
+    let mut ledger = book_with_rules([two_a_day()]);
+    let events = ask(&mut ledger, 1, 1_000);
     let Requested { decision, client, proposal, .. } = requested(&events);
     assert_eq!((client, proposal), (CLIENT, Some(transfer_proposal(1))));
     let rules = decision.rules();
@@ -97,7 +97,7 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
         assert!(rules.contains(&label(id)), "{id}");
     }
     assert!(!rules.contains(&label("fee-eth")), "what was not asked is not listed");
-    let answers = book.state.proposals[&transfer_proposal(1)].answers().unwrap();
+    let answers = ledger.state.proposals[&transfer_proposal(1)].answers().unwrap();
     let Subject::Transfer(ProposedTransfer { rules: told, .. }) = &answers.opened.subject else {
         panic!()
     };
@@ -107,13 +107,13 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
 
 #[test]
 fn a_refusal_is_recorded_with_the_rule_that_refused() {
-    let mut book =
+    let mut ledger =
         book_with_rules([a_day(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
-    refused_by(&ask(&mut book, 1, 1_000), Rule::Policy, "a-day (velocity): ");
-    assert_eq!(book.state.transfers[&transfer(1)].name(), "refused");
-    assert!(book.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
+    refused_by(&ask(&mut ledger, 1, 1_000), Rule::Policy, "a-day (velocity): ");
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
+    assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
     // A refused request doesn't count.
-    assert_eq!(ask(&mut book, 2, 999).len(), 3);
+    assert_eq!(ask(&mut ledger, 2, 999).len(), 3);
 }
 
 #[test]
@@ -125,108 +125,111 @@ fn the_amounts_tier_decides_the_quorum() {
     };
     let measure = Measure::AssetAmount(LTC);
     let steps = vec![step(1_000, 2), step(2_000, 3)];
-    let mut book = book_with_rules([rule("amounts", Tiers { measure, steps })]);
+    let mut ledger = book_with_rules([rule("amounts", Tiers { measure, steps })]);
     for (n, amount, after_two) in [(1, 1_000, "approved"), (2, 1_001, "awaiting-approval")] {
-        ask(&mut book, n, amount);
-        book.approve(transfer_proposal(n), &[BEN, CAT]);
-        assert_eq!(book.state.transfers[&transfer(n)].name(), after_two);
+        ask(&mut ledger, n, amount);
+        ledger.approve(transfer_proposal(n), &[BEN, CAT]);
+        assert_eq!(ledger.state.transfers[&transfer(n)].name(), after_two);
     }
-    book.approve(transfer_proposal(2), &[DAN]);
-    assert_eq!(book.state.transfers[&transfer(2)].name(), "approved");
-    refused_by(&ask(&mut book, 3, 2_001), Rule::AmountTier, "amounts (tiers): ");
+    ledger.approve(transfer_proposal(2), &[DAN]);
+    assert_eq!(ledger.state.transfers[&transfer(2)].name(), "approved");
+    refused_by(&ask(&mut ledger, 3, 2_001), Rule::AmountTier, "amounts (tiers): ");
 }
 
 #[test]
 fn a_request_stops_counting_a_window_after_its_hour() {
-    let mut book = book_with_rules([two_a_day()]);
-    let first = book.now;
-    assert_eq!(ask(&mut book, 1, 1_000).len(), 3);
-    book.wait(3_600);
-    assert_eq!(ask(&mut book, 2, 1_000).len(), 3);
-    refused_by(&ask(&mut book, 3, 1_000), Rule::Policy, "a-day");
-    book.now = first.plus_seconds(DAY + 3_599);
-    refused_by(&ask(&mut book, 4, 1_000), Rule::Policy, "a-day");
-    book.now = first.plus_seconds(DAY + 3_600);
-    assert_eq!(ask(&mut book, 5, 1_000).len(), 3);
-    refused_by(&ask(&mut book, 6, 1_000), Rule::Policy, "a-day");
+    let mut ledger = book_with_rules([two_a_day()]);
+    let first = ledger.now;
+    assert_eq!(ask(&mut ledger, 1, 1_000).len(), 3);
+    ledger.wait(3_600);
+    assert_eq!(ask(&mut ledger, 2, 1_000).len(), 3);
+    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+    ledger.now = first.plus_seconds(DAY + 3_599);
+    refused_by(&ask(&mut ledger, 4, 1_000), Rule::Policy, "a-day");
+    ledger.now = first.plus_seconds(DAY + 3_600);
+    assert_eq!(ask(&mut ledger, 5, 1_000).len(), 3);
+    refused_by(&ask(&mut ledger, 6, 1_000), Rule::Policy, "a-day");
 }
 
 #[test]
 fn a_transfer_that_comes_to_nothing_stops_counting() {
-    let ends: [&dyn Fn(&mut Book); 5] = [
-        &|book| {
-            drop(
-                book.put(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER }),
-            );
+    let ends: [&dyn Fn(&mut TestLedger); 5] = [
+        &|ledger| {
+            drop(ledger.execute(Command::CancelProposal {
+                proposal: transfer_proposal(1),
+                person: MAKER,
+            }));
         },
-        &|book| {
+        &|ledger| {
             for who in [ANN, BEN, CAT] {
-                drop(book.put(book.answer(transfer_proposal(1), who, Answer::Decline)));
+                drop(ledger.execute(ledger.answer(transfer_proposal(1), who, Answer::Decline)));
             }
         },
-        &|book| {
+        &|ledger| {
             let stopped = Stopped { person: OLA, reason: "the payee called".to_owned() };
-            drop(book.put(Command::StopTransfer { transfer: transfer(1), stopped }));
+            drop(ledger.execute(Command::StopTransfer { transfer: transfer(1), stopped }));
         },
-        &|book| {
-            book.approve(transfer_proposal(1), &[ANN, BEN]);
-            drop(book.put(book.attempt(1, 1)));
-            drop(book.put(book.fail(1)));
+        &|ledger| {
+            ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+            drop(ledger.execute(ledger.attempt(1, 1)));
+            drop(ledger.execute(ledger.fail(1)));
         },
-        &|book| {
-            book.wait(3_600);
-            drop(book.put(Command::ExpireProposal { proposal: transfer_proposal(1) }));
+        &|ledger| {
+            ledger.wait(3_600);
+            drop(ledger.execute(Command::ExpireProposal { proposal: transfer_proposal(1) }));
         },
     ];
     for (n, end) in ends.iter().enumerate() {
-        let mut book = book_with_rules([two_a_day()]);
-        ask(&mut book, 1, 1_000);
-        ask(&mut book, 2, 1_000);
-        refused_by(&ask(&mut book, 3, 1_000), Rule::Policy, "a-day");
-        end(&mut book);
-        let name = book.state.transfers[&transfer(1)].name();
-        assert_eq!(ask(&mut book, 4, 1_000).len(), 3, "end {n}: {name}");
+        let mut ledger = book_with_rules([two_a_day()]);
+        ask(&mut ledger, 1, 1_000);
+        ask(&mut ledger, 2, 1_000);
+        refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+        end(&mut ledger);
+        let name = ledger.state.transfers[&transfer(1)].name();
+        assert_eq!(ask(&mut ledger, 4, 1_000).len(), 3, "end {n}: {name}");
     }
 }
 
 #[test]
 fn a_confirmed_transfer_counts_for_the_whole_window() {
-    let mut book = book_with_rules([two_a_day()]);
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(signed(1, 1)).unwrap();
-    book.put(broadcast(1, 1)).unwrap();
-    book.put(confirm(1, 1, 1_000, None)).unwrap();
-    ask(&mut book, 2, 1_000);
-    refused_by(&ask(&mut book, 3, 1_000), Rule::Policy, "a-day");
+    let mut ledger = book_with_rules([two_a_day()]);
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger.execute(broadcast(1, 1)).unwrap();
+    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
+    ask(&mut ledger, 2, 1_000);
+    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
 }
 
 /// Only the server says which signed transaction has confirmed, so the payment counts in any case.
 #[test]
 fn a_signed_payment_counts_even_if_it_is_reported_as_cancelled() {
-    let mut book = book_with_rules([two_a_day()]);
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.put(signed(1, 1)).unwrap();
-    ask(&mut book, 2, 1_000);
-    stuck::propose_and_approve(&mut book, 1, stuck::abandon(1));
-    book.put(stuck::authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(stuck::sign(1, 2)).unwrap();
-    book.put(stuck::cancelled(1, 2, 800, Vec::new())).unwrap();
-    assert_eq!(book.state.transfers[&transfer(1)].name(), "abandoned");
-    refused_by(&ask(&mut book, 3, 1_000), Rule::Policy, "a-day");
+    let mut ledger = book_with_rules([two_a_day()]);
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.execute(signed(1, 1)).unwrap();
+    ask(&mut ledger, 2, 1_000);
+    stuck::propose_and_approve(&mut ledger, 1, stuck::abandon(1));
+    ledger
+        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .unwrap();
+    ledger.execute(stuck::sign(1, 2)).unwrap();
+    ledger.execute(stuck::cancelled(1, 2, 800, Vec::new())).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "abandoned");
+    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
 }
 
 #[test]
 fn later_payments_do_not_count_against_an_earlier_one() {
-    let mut book = book_with_rules([two_a_day()]);
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.wait(DAY);
+    let mut ledger = book_with_rules([two_a_day()]);
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.wait(DAY);
     for n in [2, 3] {
-        ask(&mut book, n, 1_000);
+        ask(&mut ledger, n, 1_000);
     }
     // The approval has expired by now, so a clock that is a day behind judges it.
-    let earlier = book.now.micros() - DAY * 1_000_000;
+    let earlier = ledger.now.micros() - DAY * 1_000_000;
     let now = Timestamp::from_micros(earlier);
-    book.audited.authorised(transfer(1), 1, now).map(drop).unwrap();
+    ledger.audited.authorised(transfer(1), 1, now).map(drop).unwrap();
 }
 
 /// How an officer changes the policy, and the rule by which signers then refuse.
@@ -251,32 +254,32 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
         (&limits, Rule::SignerPolicy),
     ];
     for (change, rule) in changes {
-        let mut book = book_with_rules([]);
-        book.start_signing(1, LTC_WALLET, 1_000);
-        book.authorised(1, 1).unwrap();
-        let command = tightened(&book, change);
-        book.put(command).unwrap();
-        assert_eq!(book.authorised(1, 1).unwrap_err().rule, rule);
+        let mut ledger = book_with_rules([]);
+        ledger.start_signing(1, LTC_WALLET, 1_000);
+        ledger.authorised(1, 1).unwrap();
+        let command = tightened(&ledger, change);
+        ledger.execute(command).unwrap();
+        assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, rule);
     }
 }
 
 #[test]
 fn a_longer_time_lock_counts_for_transfers_approved_before() {
-    let mut book = book_with_rules([]);
-    book.start_signing(1, LTC_WALLET, 1_000);
+    let mut ledger = book_with_rules([]);
+    ledger.start_signing(1, LTC_WALLET, 1_000);
     let wait = rule("all-wait", Delay { seconds: 60 });
-    let command = tightened(&book, |policy| policy.rules.push(wait));
-    book.put(command).unwrap();
-    book.wait(59);
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::TimeLock);
-    book.wait(1);
-    book.authorised(1, 1).unwrap();
+    let command = tightened(&ledger, |policy| policy.rules.push(wait));
+    ledger.execute(command).unwrap();
+    ledger.wait(59);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::TimeLock);
+    ledger.wait(1);
+    ledger.authorised(1, 1).unwrap();
 }
 
 #[test]
 fn a_new_destination_cools_off_once_its_policy_is_in_force() {
-    let mut book = book_with_rules([]);
-    let mut policy = book.state.charter.in_force().unwrap().policy.clone();
+    let mut ledger = book_with_rules([]);
+    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     let network = Network::LITECOIN_REGTEST;
     let to = address("rltc1qnew");
     policy.version += 1;
@@ -287,30 +290,32 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
         calls: Vec::new(),
     });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     let subject = Subject::PolicyChange(policy);
-    book.put(Command::Propose { proposal, subject, maker: ANN, expires_at }).unwrap();
-    book.approve(proposal, &[BEN, CAT, DAN]);
-    book.put(Command::EnactPolicy { proposal }).unwrap();
-    let in_force = book.now;
-    let ask = |book: &mut Book, n| {
+    ledger.execute(Command::Propose { proposal, subject, maker: ANN, expires_at }).unwrap();
+    ledger.approve(proposal, &[BEN, CAT, DAN]);
+    ledger.execute(Command::EnactPolicy { proposal }).unwrap();
+    let in_force = ledger.now;
+    let ask = |ledger: &mut TestLedger, n| {
         let mut intent = intent(n, LTC_WALLET, 1_000);
         intent.destination = to.clone();
-        let expires_at = book.in_an_hour();
+        let expires_at = ledger.in_an_hour();
         let proposal = transfer_proposal(n);
-        book.put(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap()
+        ledger
+            .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+            .unwrap()
     };
-    refused_by(&ask(&mut book, 1), Rule::DestinationAllowlist, "known (allowlist): ");
-    book.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
-    refused_by(&ask(&mut book, 2), Rule::DestinationAllowlist, "known");
-    book.now = in_force.plus_seconds(3_600);
-    assert_eq!(ask(&mut book, 3).len(), 3);
-    assert_eq!(self::ask(&mut book, 4, 1_000).len(), 3, "the old one never had to wait");
+    refused_by(&ask(&mut ledger, 1), Rule::DestinationAllowlist, "known (allowlist): ");
+    ledger.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
+    refused_by(&ask(&mut ledger, 2), Rule::DestinationAllowlist, "known");
+    ledger.now = in_force.plus_seconds(3_600);
+    assert_eq!(ask(&mut ledger, 3).len(), 3);
+    assert_eq!(self::ask(&mut ledger, 4, 1_000).len(), 3, "the old one never had to wait");
 }
 
-pub(crate) fn quote(book: &Book, minor_units: u128) -> Command {
+pub(crate) fn quote(ledger: &TestLedger, minor_units: u128) -> Command {
     let minor_units = Amount::new(minor_units);
-    let at = book.now;
+    let at = ledger.now;
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
     let signature = sign(&price_key(), &statement::price(&quote));
     let Quote { asset, currency, minor_units, at } = quote;
@@ -324,33 +329,36 @@ fn up_to_a_cent() -> PolicyRule {
 
 #[test]
 fn a_rule_about_values_refuses_without_a_current_price() {
-    let mut book = book_with_rules([up_to_a_cent()]);
-    refused_by(&ask(&mut book, 1, 1_000), Rule::AmountTier, "small (tiers): there is no price");
-    book.put(quote(&book, 1)).unwrap();
-    assert_eq!(requested(&ask(&mut book, 2, 1_000)).decision.priced.unwrap().value, Amount::new(1));
-    book.wait(3_601);
-    refused_by(&ask(&mut book, 3, 1_000), Rule::AmountTier, "small (tiers): the price");
+    let mut ledger = book_with_rules([up_to_a_cent()]);
+    refused_by(&ask(&mut ledger, 1, 1_000), Rule::AmountTier, "small (tiers): there is no price");
+    ledger.execute(quote(&ledger, 1)).unwrap();
+    assert_eq!(
+        requested(&ask(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,
+        Amount::new(1)
+    );
+    ledger.wait(3_601);
+    refused_by(&ask(&mut ledger, 3, 1_000), Rule::AmountTier, "small (tiers): the price");
 }
 
 #[test]
 fn a_new_price_changes_nothing_for_approved_transfers() {
-    let mut book = book_with_rules([up_to_a_cent()]);
-    book.put(quote(&book, 1)).unwrap();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    book.wait(10);
-    book.put(quote(&book, 100_000_000)).unwrap();
-    refused_by(&ask(&mut book, 2, 1_000), Rule::AmountTier, "small");
-    book.authorised(1, 1).unwrap();
+    let mut ledger = book_with_rules([up_to_a_cent()]);
+    ledger.execute(quote(&ledger, 1)).unwrap();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    ledger.wait(10);
+    ledger.execute(quote(&ledger, 100_000_000)).unwrap();
+    refused_by(&ask(&mut ledger, 2, 1_000), Rule::AmountTier, "small");
+    ledger.authorised(1, 1).unwrap();
 }
 
 /// A hostile server writes another decision than the rules make.
 #[test]
 fn a_forged_decision_is_refused() {
-    let mut book = book_with_rules([two_a_day(), up_to_a_cent()]);
-    book.put(quote(&book, 1)).unwrap();
-    let request = book.request(1, LTC_WALLET, 1_000);
-    let honest = decide(&book.state, request.clone(), book.now).unwrap();
-    book.forge(&request, &honest).unwrap();
+    let mut ledger = book_with_rules([two_a_day(), up_to_a_cent()]);
+    ledger.execute(quote(&ledger, 1)).unwrap();
+    let request = ledger.request(1, LTC_WALLET, 1_000);
+    let honest = decide(&ledger.state, request.clone(), ledger.now).unwrap();
+    ledger.forge(&request, &honest).unwrap();
     let changes: [&dyn Fn(&mut Requested); 10] = [
         &|r| drop(r.decision.verdicts.pop()),
         &|r| r.decision.verdicts.swap(0, 1),
@@ -369,10 +377,10 @@ fn a_forged_decision_is_refused() {
             panic!("{forged:?}")
         };
         change(requested);
-        assert!(book.forge(&request, &forged).is_err(), "change {n}");
+        assert!(ledger.forge(&request, &forged).is_err(), "change {n}");
     }
     for n in [2, 3] {
-        ask(&mut book, n, 1_000);
+        ask(&mut ledger, n, 1_000);
     }
-    assert!(book.forge(&request, &honest).is_err(), "decided before the limit was used up");
+    assert!(ledger.forge(&request, &honest).is_err(), "decided before the limit was used up");
 }

@@ -1,11 +1,11 @@
 //! What signers say that they run, and the programs that a quorum admits.
 
 use crate::{
-    book::*,
     changes::quarantine,
     commands::*,
     governance::{change, proposal_id, propose},
     institution::OLA,
+    ledger::*,
     names::*,
     tiers::institution,
 };
@@ -25,25 +25,25 @@ use uuid::Uuid;
 const OLD: Digest = Digest([1; 32]);
 const NEW: Digest = Digest([2; 32]);
 
-fn report(book: &Book, n: u8, program: Digest) -> ProgramReport {
+fn report(ledger: &TestLedger, n: u8, program: Digest) -> ProgramReport {
     let running = Running { program, hsm: None };
-    let text = statement::program(LOG, signer(n), &running, book.now);
+    let text = statement::program(LOG, signer(n), &running, ledger.now);
     let signature = sign(&key_of(signer(n).0), &text);
-    ProgramReport { running, enclave: None, at: book.now, signature }
+    ProgramReport { running, enclave: None, at: ledger.now, signature }
 }
 
 /// The server has reached signer `n`, which runs the usual program.
-pub(crate) fn reach(book: &Book, n: u8) -> Command {
-    Command::ReachSigner { signer: signer(n), report: report(book, n, OLD) }
+pub(crate) fn reach(ledger: &TestLedger, n: u8) -> Command {
+    Command::ReachSigner { signer: signer(n), report: report(ledger, n, OLD) }
 }
 
 fn reach_first(report: ProgramReport) -> Command {
     Command::ReachSigner { signer: signer(1), report }
 }
 
-fn update_first(book: &mut Book) {
-    book.wait(1);
-    assert_eq!(book.put(reach_first(report(book, 1, NEW))).unwrap().len(), 1);
+fn update_first(ledger: &mut TestLedger) {
+    ledger.wait(1);
+    assert_eq!(ledger.execute(reach_first(report(ledger, 1, NEW))).unwrap().len(), 1);
 }
 
 pub(crate) fn admit(programs: &[Digest]) -> PeopleChange {
@@ -52,117 +52,117 @@ pub(crate) fn admit(programs: &[Digest]) -> PeopleChange {
 }
 
 /// All four signers run the only admitted program.
-fn admitted() -> Book {
-    let mut book = Book::funded();
+fn admitted() -> TestLedger {
+    let mut ledger = TestLedger::funded();
     for n in 1..=4 {
-        book.put(reach(&book, n)).unwrap();
+        ledger.execute(reach(&ledger, n)).unwrap();
     }
-    change(&mut book, 1, admit(&[OLD]));
-    book
+    change(&mut ledger, 1, admit(&[OLD]));
+    ledger
 }
 
 #[test]
 fn a_report_is_bound_to_its_signer_log_and_content() {
-    let mut book = Book::founded();
-    let right = report(&book, 1, OLD);
+    let mut ledger = TestLedger::founded();
+    let right = report(&ledger, 1, OLD);
     let text = statement::program(LogId(Uuid::max()), signer(1), &right.running, right.at);
     for wrong in [
-        report(&book, 2, OLD),
+        report(&ledger, 2, OLD),
         ProgramReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
         ProgramReport { running: Running { program: NEW, hsm: None }, ..right.clone() },
         ProgramReport { running: Running { program: OLD, hsm: Some(label("x")) }, ..right.clone() },
         ProgramReport { at: right.at.plus_seconds(1), ..right.clone() },
         ProgramReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {
-        book.refused(reach_first(wrong), Rule::ReportInvalid);
+        ledger.refused(reach_first(wrong), Rule::ReportInvalid);
     }
-    book.put(reach_first(right)).unwrap();
+    ledger.execute(reach_first(right)).unwrap();
 }
 
 #[test]
 fn a_report_counts_only_within_a_minute() {
-    let mut book = Book::founded();
-    let mut later = Book::founded();
+    let mut ledger = TestLedger::founded();
+    let mut later = TestLedger::founded();
     later.wait(60);
-    let early = reach(&book, 1);
-    book.refused(reach(&later, 1), Rule::ReportTime);
+    let early = reach(&ledger, 1);
+    ledger.refused(reach(&later, 1), Rule::ReportTime);
     later.refused(early.clone(), Rule::ReportTime);
-    book.wait(59);
-    book.put(early).unwrap();
+    ledger.wait(59);
+    ledger.execute(early).unwrap();
 }
 
 #[test]
 fn an_older_report_does_not_undo_an_update() {
-    let mut book = admitted();
-    let older = reach(&book, 1);
-    update_first(&mut book);
-    book.refused(older.clone(), Rule::ReportTime);
-    book.put(Command::LoseSigner { signer: signer(1), reason: "gone".to_owned() }).unwrap();
-    book.refused(older, Rule::ReportTime);
+    let mut ledger = admitted();
+    let older = reach(&ledger, 1);
+    update_first(&mut ledger);
+    ledger.refused(older.clone(), Rule::ReportTime);
+    ledger.execute(Command::LoseSigner { signer: signer(1), reason: "gone".to_owned() }).unwrap();
+    ledger.refused(older, Rule::ReportTime);
 }
 
 #[test]
 fn a_signer_with_another_program_gets_no_new_work() {
-    let mut book = admitted();
-    update_first(&mut book);
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.refused(book.attempt(1, 1), Rule::ProgramNotAdmitted);
+    let mut ledger = admitted();
+    update_first(&mut ledger);
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.refused(ledger.attempt(1, 1), Rule::ProgramNotAdmitted);
 
     let proposal = proposal_id(9);
     let maker = MAKER;
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x777)), ..frost_plan() };
     let new_key = Command::RequestKey { proposal, plan, cosigners: Vec::new(), maker, expires_at };
-    book.refused(new_key, Rule::ProgramNotAdmitted);
-    let refresh = planned_change(&book.state, FROST_KEY, [].into(), None).unwrap();
+    ledger.refused(new_key, Rule::ProgramNotAdmitted);
+    let refresh = planned_change(&ledger.state, FROST_KEY, [].into(), None).unwrap();
     let refresh = Command::RequestKeyChange { proposal, change: refresh, maker, expires_at };
-    book.refused(refresh, Rule::ProgramNotAdmitted);
+    ledger.refused(refresh, Rule::ProgramNotAdmitted);
 
-    change(&mut book, 2, admit(&[OLD, NEW]));
-    book.put(book.attempt(1, 1)).unwrap();
+    change(&mut ledger, 2, admit(&[OLD, NEW]));
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
 
 #[test]
 fn an_attempt_under_way_survives_an_update() {
-    let mut book = admitted();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    update_first(&mut book);
-    book.authorised(1, 1).unwrap();
+    let mut ledger = admitted();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    update_first(&mut ledger);
+    ledger.authorised(1, 1).unwrap();
 }
 
 #[test]
 fn a_silent_signer_counts_only_while_the_list_is_empty() {
-    let mut book = Book::founded();
-    change(&mut book, 1, admit(&[OLD]));
-    let refusal = check_programs(&book.state, [&signer(1)]).unwrap_err();
+    let mut ledger = TestLedger::founded();
+    change(&mut ledger, 1, admit(&[OLD]));
+    let refusal = check_programs(&ledger.state, [&signer(1)]).unwrap_err();
     assert_eq!(refusal.rule, Rule::ProgramNotAdmitted);
-    change(&mut book, 2, PeopleChange::ChangePrograms { programs: BTreeMap::new() });
-    check_programs(&book.state, [&signer(1)]).unwrap();
+    change(&mut ledger, 2, PeopleChange::ChangePrograms { programs: BTreeMap::new() });
+    check_programs(&ledger.state, [&signer(1)]).unwrap();
 }
 
 #[test]
 fn approvers_are_warned_if_no_signer_is_left() {
-    let mut book = admitted();
-    book.put(propose(&book, 2, Subject::People(admit(&[NEW])))).unwrap();
-    let text = book.statement(proposal_id(2), ANN, Answer::Approve);
+    let mut ledger = admitted();
+    ledger.execute(propose(&ledger, 2, Subject::People(admit(&[NEW])))).unwrap();
+    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
     assert!(text.contains("\"release 1\", run by 4 of 4 signers"), "{text}");
     assert!(text.contains("WARNING: no signer"), "{text}");
-    update_first(&mut book);
-    let text = book.statement(proposal_id(2), ANN, Answer::Approve);
+    update_first(&mut ledger);
+    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
     assert!(text.contains("WARNING: 3 of 4 signers"), "{text}");
 }
 
 #[test]
 fn a_quarantined_signer_cannot_change_the_statement() {
     let officer = person(OLA, &[Role::Officer], &[]);
-    let mut book = institution(&[], |charter| charter.people.push(officer));
+    let mut ledger = institution(&[], |charter| charter.people.push(officer));
     for n in 1..=4 {
-        book.put(reach(&book, n)).unwrap();
+        ledger.execute(reach(&ledger, n)).unwrap();
     }
-    book.put(quarantine(1)).unwrap();
-    book.put(propose(&book, 2, Subject::People(admit(&[OLD, NEW])))).unwrap();
-    let text = book.statement(proposal_id(2), ANN, Answer::Approve);
+    ledger.execute(quarantine(1)).unwrap();
+    ledger.execute(propose(&ledger, 2, Subject::People(admit(&[OLD, NEW])))).unwrap();
+    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
     assert!(text.contains("\"release 1\", run by 3 of 3 signers"), "{text}");
-    update_first(&mut book);
-    assert_eq!(book.statement(proposal_id(2), ANN, Answer::Approve), text);
+    update_first(&mut ledger);
+    assert_eq!(ledger.statement(proposal_id(2), ANN, Answer::Approve), text);
 }

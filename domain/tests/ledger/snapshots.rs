@@ -1,6 +1,6 @@
 //! Tests that whoever continues from a snapshot has the same state as whoever read the whole log.
 
-use crate::{book::WithoutContentCheck as _, golden::histories};
+use crate::{golden::histories, ledger::WithoutContentCheck as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{Digest, State, audit::Audited};
 

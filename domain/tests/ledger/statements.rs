@@ -2,11 +2,11 @@
 //! become worthless.
 
 use crate::{
-    book::*,
     commands::{frost_plan, txid},
     golden::same_text,
     governance::{new_log_keys, proposal_id, propose},
     institution::*,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -27,14 +27,14 @@ use uuid::Uuid;
 
 const EVA: PersonId = PersonId(Uuid::from_u128(0xe1));
 
-fn asks(book: &mut Book, subject: Subject) -> String {
-    let command = propose(book, 1, subject);
-    book.put(command).unwrap();
-    book.statement(proposal_id(1), ANN, Answer::Approve)
+fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
+    let command = propose(ledger, 1, subject);
+    ledger.execute(command).unwrap();
+    ledger.statement(proposal_id(1), ANN, Answer::Approve)
 }
 
-fn next(book: &Book) -> Policy {
-    let mut policy = book.state.charter.in_force().unwrap().policy.clone();
+fn next(ledger: &TestLedger) -> Policy {
+    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
@@ -47,31 +47,31 @@ fn whoever_vouches_for_a_report_signs_its_hash() {
 /// It also says what the payment waits for.
 #[test]
 fn a_payment_statement_says_what_is_unusual() {
-    let mut book = Book::with_officers();
-    let request = book.request(1, LTC_WALLET, WAITS_ABOVE + 1);
-    book.put(request).unwrap();
+    let mut ledger = TestLedger::with_officers();
+    let request = ledger.request(1, LTC_WALLET, WAITS_ABOVE + 1);
+    ledger.execute(request).unwrap();
     same_text(
         "approve-transfer.v1.txt",
-        &book.statement(transfer_proposal(1), BEN, Answer::Approve),
+        &ledger.statement(transfer_proposal(1), BEN, Answer::Approve),
     );
     same_text(
         "decline-transfer.v1.txt",
-        &book.statement(transfer_proposal(1), BEN, Answer::Decline),
+        &ledger.statement(transfer_proposal(1), BEN, Answer::Decline),
     );
 }
 
 /// It also says that a contract gets it.
 #[test]
 fn a_payment_statement_says_how_much_arrives() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let Command::RequestTransfer { intent, proposal, maker, expires_at } =
-        book.request(1, ETH_WALLET, 5_000)
+        ledger.request(1, ETH_WALLET, 5_000)
     else {
         unreachable!()
     };
     let intent = Intent { includes_fee: true, to_contract: true, ..intent };
-    book.put(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
-    let text = book.statement(proposal, BEN, Answer::Approve);
+    ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+    let text = ledger.statement(proposal, BEN, Answer::Approve);
     let arrives = "(4000 wei) or more, because the fee comes out of the amount\nTo: ";
     for part in ["\nArrives:      0.00", arrives, "\nContract:     yes, says the server's node"] {
         assert!(text.contains(part), "{text}");
@@ -81,21 +81,21 @@ fn a_payment_statement_says_how_much_arrives() {
 /// A compromised server once hid a whole false message in the payment hash of a Bitcoin withdrawal.
 #[test]
 fn only_lightning_has_invoices() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     for id in ["ab".repeat(32), "\n".repeat(20_000) + "PAY           0.001 BTC"] {
-        let mut command = book.request(1, LTC_WALLET, 5_000);
+        let mut command = ledger.request(1, LTC_WALLET, 5_000);
         let Command::RequestTransfer { intent, expires_at, .. } = &mut command else {
             unreachable!()
         };
         intent.request = Some(PaymentRequest { text: String::new(), id, expires_at: *expires_at });
-        book.refused(command, strongroom_domain::Rule::PaymentRequest);
+        ledger.refused(command, strongroom_domain::Rule::PaymentRequest);
     }
 }
 
 #[test]
 fn the_statement_for_a_policy_shows_what_would_change() {
-    let mut book = Book::with_officers();
-    let mut policy = next(&book);
+    let mut ledger = TestLedger::with_officers();
+    let mut policy = next(&ledger);
     let network = Network::LITECOIN_REGTEST;
     let address = address("rltc1qnew");
     let label = label("new-desk");
@@ -111,19 +111,19 @@ fn the_statement_for_a_policy_shows_what_would_change() {
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id, scope, demand: Demand::Forbid });
     policy.prices = None;
-    same_text("approve-policy-change.v1.txt", &asks(&mut book, Subject::PolicyChange(policy)));
+    same_text("approve-policy-change.v1.txt", &asks(&mut ledger, Subject::PolicyChange(policy)));
 }
 
 #[test]
 fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x49)), ..frost_plan() };
     let proposal = proposal_id(1);
     let cosigners = Vec::new();
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     let ask = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
-    book.put(ask).unwrap();
-    same_text("approve-key-ceremony.v1.txt", &book.statement(proposal, ANN, Answer::Approve));
+    ledger.execute(ask).unwrap();
+    same_text("approve-key-ceremony.v1.txt", &ledger.statement(proposal, ANN, Answer::Approve));
 }
 
 /// One change of each kind that an institution with officers can propose at once.
@@ -181,24 +181,30 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
 fn statements_about_people_name_them_and_their_rights() {
     for change in people_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
-        same_text(&name, &asks(&mut Book::with_officers(), Subject::People(change)));
+        same_text(&name, &asks(&mut TestLedger::with_officers(), Subject::People(change)));
     }
 }
 
 #[test]
 fn the_statements_for_releases_name_what_was_stopped() {
-    let mut book = Book::with_officers();
+    let mut ledger = TestLedger::with_officers();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let reason = "a report".to_owned();
     let scope = FreezeScope::Everything;
-    book.put(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: reason.clone() }))
+    ledger
+        .execute(Command::Freeze(freeze::Set {
+            freeze,
+            scope,
+            person: OLA,
+            reason: reason.clone(),
+        }))
         .unwrap();
     let halted = Halted { person: OLA, reason };
-    book.put(Command::HaltKey { key: FROST_KEY, halted }).unwrap();
-    let mut other = book.clone();
+    ledger.execute(Command::HaltKey { key: FROST_KEY, halted }).unwrap();
+    let mut other = ledger.clone();
     same_text(
         "approve-unfreeze.v1.txt",
-        &asks(&mut book, Unfreeze { freezes: [freeze].into() }.into()),
+        &asks(&mut ledger, Unfreeze { freezes: [freeze].into() }.into()),
     );
     let key = ReleaseKey { key: FROST_KEY }.into();
     same_text("approve-release-key.v1.txt", &asks(&mut other, key));
@@ -206,15 +212,15 @@ fn the_statements_for_releases_name_what_was_stopped() {
 
 #[test]
 fn the_statements_about_stuck_payments_name_them() {
-    let mut book = Book::with_officers();
-    book.start_signing(1, LTC_WALLET, 1_000);
-    let mut other = book.clone();
+    let mut ledger = TestLedger::with_officers();
+    ledger.start_signing(1, LTC_WALLET, 1_000);
+    let mut other = ledger.clone();
     let transfer = transfer(1);
     let raise = RaiseFeeCap { transfer, fee_cap: Amount::new(10_000) }.into();
-    same_text("approve-raise-fee-cap.v1.txt", &asks(&mut book, raise));
+    same_text("approve-raise-fee-cap.v1.txt", &asks(&mut ledger, raise));
     let abandon = Abandon { transfer, excluded_by: None }.into();
     same_text("approve-abandon.v1.txt", &asks(&mut other, abandon));
-    let mut foreign = Book::with_officers();
+    let mut foreign = TestLedger::with_officers();
     foreign.start_signing(1, ETH_WALLET, 1_000);
     let transaction = txid(9);
     let coins = Vec::new();
@@ -226,19 +232,19 @@ fn the_statements_about_stuck_payments_name_them() {
 /// It also names the client.
 #[test]
 fn a_statement_about_a_difference_shows_both_records() {
-    let mut book = Book::with_officers();
-    let surplus = surplus(&book, 1, 5_000);
+    let mut ledger = TestLedger::with_officers();
+    let surplus = surplus(&ledger, 1, 5_000);
     let difference = surplus.difference;
     let amount = Amount::new(5_000);
-    book.put(Command::FindDifference(surplus)).unwrap();
+    ledger.execute(Command::FindDifference(surplus)).unwrap();
     let credit = CreditDifference { difference, amount }.into();
-    same_text("approve-credit-difference.v1.txt", &asks(&mut book, credit));
+    same_text("approve-credit-difference.v1.txt", &asks(&mut ledger, credit));
 }
 
 #[test]
 fn the_statement_about_a_proof_of_reserves_says_what_it_shows() {
-    let mut book = Book::with_officers();
-    same_text("approve-prove-reserves.v1.txt", &asks(&mut book, ProveReserves {}.into()));
+    let mut ledger = TestLedger::with_officers();
+    same_text("approve-prove-reserves.v1.txt", &asks(&mut ledger, ProveReserves {}.into()));
 }
 
 #[test]
@@ -317,9 +323,9 @@ fn a_signers_abstention_names_log_transfer_and_signer() {
 /// A terminal must show exactly what is signed.
 #[test]
 fn a_statement_is_printable_ascii() {
-    let mut book = Book::with_officers();
-    let policy = next(&book);
-    let text = asks(&mut book, Subject::PolicyChange(policy));
+    let mut ledger = TestLedger::with_officers();
+    let policy = next(&ledger);
+    let text = asks(&mut ledger, Subject::PolicyChange(policy));
     let text = text + &statement::founding(&charter_with_officers());
     assert!(text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)));
 }

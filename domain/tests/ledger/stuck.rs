@@ -5,7 +5,7 @@
 //! cancellation spends the same UTXOs or account nonce, and the chain decides which of them takes
 //! effect. Until then the money stays set aside.
 
-use crate::{book::*, commands::*, names::*, policy::enact};
+use crate::{commands::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, Recorded, Refusal,
@@ -26,31 +26,35 @@ pub(crate) fn transaction_id(n: u8, attempt: u32) -> String {
     Digest::of(&[n, u8::try_from(attempt).unwrap()]).to_string()
 }
 
-fn wallet_of(book: &Book, n: u8) -> WalletId {
-    book.state.transfers[&transfer(n)].request().unwrap().intent.wallet
+fn wallet_of(ledger: &TestLedger, n: u8) -> WalletId {
+    ledger.state.transfers[&transfer(n)].request().unwrap().intent.wallet
 }
 
-fn attempt_with_fee(book: &Book, n: u8, attempt: u32, fee: u128) -> AttemptAuthorised {
+fn attempt_with_fee(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> AttemptAuthorised {
     let fee = Amount::new(fee);
-    AttemptAuthorised { fee, ..attempt_of(wallet_of(book, n), attempt) }
+    AttemptAuthorised { fee, ..attempt_of(wallet_of(ledger, n), attempt) }
 }
 
 /// Attempt `attempt` of a payment, for `fee`.
-pub(crate) fn pay(book: &Book, n: u8, attempt: u32, fee: u128) -> Command {
-    let Command::AuthoriseAttempt { transfer, spends, .. } = book.attempt(n, attempt) else {
+pub(crate) fn pay(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Command {
+    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(n, attempt) else {
         unreachable!()
     };
-    Command::AuthoriseAttempt { transfer, attempt: attempt_with_fee(book, n, attempt, fee), spends }
+    Command::AuthoriseAttempt {
+        transfer,
+        attempt: attempt_with_fee(ledger, n, attempt, fee),
+        spends,
+    }
 }
 
 pub(crate) fn authorise_return(
-    book: &Book,
+    ledger: &TestLedger,
     n: u8,
     attempt: u32,
     returns: ReturnPurpose,
     fee: u128,
 ) -> Command {
-    let returned = ReturnAuthorised { returns, attempt: attempt_with_fee(book, n, attempt, fee) };
+    let returned = ReturnAuthorised { returns, attempt: attempt_with_fee(ledger, n, attempt, fee) };
     Command::AuthoriseReturn { transfer: transfer(n), returned }
 }
 
@@ -96,8 +100,8 @@ fn proposal_id(n: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x7000 + u128::from(n)))
 }
 
-fn ask(book: &Book, n: u8, subject: Subject) -> Command {
-    let expires_at = book.in_an_hour();
+fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
+    let expires_at = ledger.in_an_hour();
     Command::Propose { proposal: proposal_id(n), subject, maker: MAKER, expires_at }
 }
 
@@ -133,75 +137,77 @@ fn settle(n: u8) -> Command {
     Command::SettleTransfer { transfer: transfer(n) }
 }
 
-pub(crate) fn propose_and_approve(book: &mut Book, n: u8, subject: Subject) {
-    book.put(ask(book, n, subject)).unwrap();
-    book.approve(proposal_id(n), &[ANN, BEN]);
+pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subject) {
+    ledger.execute(ask(ledger, n, subject)).unwrap();
+    ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
 /// A payment of 1 000 with a fee cap of 1 000. A node has it, with a fee of 500.
-fn pay_and_broadcast(book: &mut Book, n: u8, wallet: WalletId) {
-    book.approve_transfer(n, wallet, 1_000);
-    book.put(pay(book, n, 1, 500)).unwrap();
-    book.put(sign(n, 1)).unwrap();
-    book.put(broadcast(n, 1)).unwrap();
+fn pay_and_broadcast(ledger: &mut TestLedger, n: u8, wallet: WalletId) {
+    ledger.approve_transfer(n, wallet, 1_000);
+    ledger.execute(pay(ledger, n, 1, 500)).unwrap();
+    ledger.execute(sign(n, 1)).unwrap();
+    ledger.execute(broadcast(n, 1)).unwrap();
 }
 
-fn status(book: &Book, n: u8) -> &'static str {
-    book.state.transfers[&transfer(n)].name()
+fn status(ledger: &TestLedger, n: u8) -> &'static str {
+    ledger.state.transfers[&transfer(n)].name()
 }
 
-fn balance(book: &Book) -> &Balance {
-    book.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap()
+fn balance(ledger: &TestLedger) -> &Balance {
+    ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap()
 }
 
 /// What the client is owed, and how much of that is set aside.
-fn held(book: &Book, wallet: WalletId) -> (u128, u128) {
+fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
-    let claim = book.state.accounts[&account].claim().unwrap();
+    let claim = ledger.state.accounts[&account].claim().unwrap();
     (claim.total.units(), claim.pending().units())
 }
 
 /// Lets everything happen that can happen to stuck transfers, to six of them from number `n` on.
-pub(crate) fn play(book: &mut Book, n: u8) {
+pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     // It is replaced, but the first transaction confirms.
-    pay_and_broadcast(book, n, LTC_WALLET);
-    book.put(pay(book, n, 2, 600)).unwrap();
-    book.put(sign(n, 2)).unwrap();
-    book.put(confirm_attempt(n, 1, None, 500, change(n, 1, 7_000))).unwrap();
+    pay_and_broadcast(ledger, n, LTC_WALLET);
+    ledger.execute(pay(ledger, n, 2, 600)).unwrap();
+    ledger.execute(sign(n, 2)).unwrap();
+    ledger.execute(confirm_attempt(n, 1, None, 500, change(n, 1, 7_000))).unwrap();
     // A child pays for it.
-    pay_and_broadcast(book, n + 1, LTC_WALLET);
-    book.put(authorise_return(book, n + 1, 2, ReturnPurpose::Child { parent: 1 }, 500)).unwrap();
-    book.put(sign(n + 1, 2)).unwrap();
-    book.put(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
+    pay_and_broadcast(ledger, n + 1, LTC_WALLET);
+    ledger
+        .execute(authorise_return(ledger, n + 1, 2, ReturnPurpose::Child { parent: 1 }, 500))
+        .unwrap();
+    ledger.execute(sign(n + 1, 2)).unwrap();
+    ledger.execute(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
     // Its fee cap is raised, but then it is cancelled.
-    pay_and_broadcast(book, n + 2, ETH_WALLET);
-    propose_and_approve(book, n + 2, raise(n + 2, 2_000));
-    propose_and_approve(book, n + 3, abandon(n + 2));
-    book.put(authorise_return(book, n + 2, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(sign(n + 2, 2)).unwrap();
-    book.put(broadcast(n + 2, 2)).unwrap();
-    book.put(cancelled(n + 2, 2, 800, Vec::new())).unwrap();
+    pay_and_broadcast(ledger, n + 2, ETH_WALLET);
+    propose_and_approve(ledger, n + 2, raise(n + 2, 2_000));
+    propose_and_approve(ledger, n + 3, abandon(n + 2));
+    ledger.execute(authorise_return(ledger, n + 2, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(sign(n + 2, 2)).unwrap();
+    ledger.execute(broadcast(n + 2, 2)).unwrap();
+    ledger.execute(cancelled(n + 2, 2, 800, Vec::new())).unwrap();
     // Others wait for its account nonce.
-    book.start_signing(n + 4, ETH_WALLET, 1_000);
-    book.start_signing(n + 5, ETH_WALLET, 1_000);
-    book.put(authorise_return(book, n + 4, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(sign(n + 4, 2)).unwrap();
-    book.put(cancelled(n + 4, 2, 700, Vec::new())).unwrap();
-    book.put(sign(n + 5, 1)).unwrap();
-    book.put(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
+    ledger.start_signing(n + 4, ETH_WALLET, 1_000);
+    ledger.start_signing(n + 5, ETH_WALLET, 1_000);
+    ledger.execute(authorise_return(ledger, n + 4, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(sign(n + 4, 2)).unwrap();
+    ledger.execute(cancelled(n + 4, 2, 700, Vec::new())).unwrap();
+    ledger.execute(sign(n + 5, 1)).unwrap();
+    ledger.execute(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
 }
 
 pub(crate) fn history() -> Vec<Recorded> {
-    let mut book = Book::funded();
-    play(&mut book, 1);
-    pay_and_broadcast(&mut book, 9, ETH_WALLET);
+    let mut ledger = TestLedger::funded();
+    play(&mut ledger, 1);
+    pay_and_broadcast(&mut ledger, 9, ETH_WALLET);
     let confirm = || confirm_attempt(9, 1, None, 400, Vec::new());
     for command in [confirm(), undo(9), confirm(), settle(9)] {
-        book.put(command).unwrap();
+        ledger.execute(command).unwrap();
     }
-    pay_and_broadcast(&mut book, 10, ETH_WALLET);
-    propose_and_approve(&mut book, 10, skipping(10, 40));
-    book.history
+    pay_and_broadcast(&mut ledger, 10, ETH_WALLET);
+    propose_and_approve(&mut ledger, 10, skipping(10, 40));
+    ledger.history
 }
 
 fn lapse(n: u8) -> Command {
@@ -209,63 +215,63 @@ fn lapse(n: u8) -> Command {
 }
 
 /// A payment that its quorum abandoned on Tron, where only time ends it.
-pub(crate) fn lapsed() -> Book {
-    let mut book = Book::on(Network::TRON);
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    book.refused(lapse(1), Rule::TransferState);
-    propose_and_approve(&mut book, 1, abandon(1));
-    book.refused(
-        authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900),
+pub(crate) fn lapsed() -> TestLedger {
+    let mut ledger = TestLedger::on(Network::TRON);
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    ledger.refused(lapse(1), Rule::TransferState);
+    propose_and_approve(&mut ledger, 1, abandon(1));
+    ledger.refused(
+        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
         Rule::AttemptState,
     );
-    book.put(lapse(1)).unwrap();
-    book
+    ledger.execute(lapse(1)).unwrap();
+    ledger
 }
 
 #[test]
 fn an_uncancellable_payment_ends_when_its_transactions_expire() {
-    let book = lapsed();
-    assert_eq!((status(&book, 1), held(&book, ETH_WALLET)), ("failed", (600_000, 0)));
-    assert!(!book.state.wallets[&ETH_WALLET].holding().unwrap().funds.has_reservations());
-    assert!(book.state.proposals.values().all(|proposal| proposal.answers().is_none()));
+    let ledger = lapsed();
+    assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
+    assert!(!ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.has_reservations());
+    assert!(ledger.state.proposals.values().all(|proposal| proposal.answers().is_none()));
     // Nobody has signed it, so nobody need agree.
-    let mut book = Book::on(Network::TRON);
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.put(lapse(1)).unwrap();
+    let mut ledger = TestLedger::on(Network::TRON);
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger.execute(lapse(1)).unwrap();
     // Elsewhere a transaction stays valid.
-    let mut book = Book::funded();
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.refused(lapse(1), Rule::TransferState);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger.refused(lapse(1), Rule::TransferState);
 }
 
 /// A stolen server hides each signature. Where payments expire within minutes, the limit of a day could then be used
 /// five times in an hour.
 #[test]
 fn a_payment_that_has_expired_still_counts_towards_limits() {
-    let mut book = Book::on(Network::TRON);
+    let mut ledger = TestLedger::on(Network::TRON);
     let max =
         VelocityLimit::Amount { asset: Network::TRON.native_asset(), units: Amount::new(50_000) };
     let a_day = Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
-    enact(&mut book, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
-    book.start_signing(1, ETH_WALLET, 50_000);
-    book.put(lapse(1)).unwrap();
+    enact(&mut ledger, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
+    ledger.start_signing(1, ETH_WALLET, 50_000);
+    ledger.execute(lapse(1)).unwrap();
     for n in 2..=5 {
-        book.wait(660);
-        book.put(book.request(n, ETH_WALLET, 50_000)).unwrap();
-        assert_eq!(status(&book, n), "refused");
+        ledger.wait(660);
+        ledger.execute(ledger.request(n, ETH_WALLET, 50_000)).unwrap();
+        assert_eq!(status(&ledger, n), "refused");
     }
-    book.wait(90_000);
-    book.start_signing(6, ETH_WALLET, 50_000);
+    ledger.wait(90_000);
+    ledger.start_signing(6, ETH_WALLET, 50_000);
 }
 
 /// Otherwise a stolen server could free the money of a payment that is still valid, with a true story about another one.
 #[test]
 fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
-    let mut book = Book::on(Network::TRON);
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    let others = ask(&book, 1, excluded(1, txid(9), Vec::new()));
-    book.refused(others, Rule::TransferState);
+    let mut ledger = TestLedger::on(Network::TRON);
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    let others = ask(&ledger, 1, excluded(1, txid(9), Vec::new()));
+    ledger.refused(others, Rule::TransferState);
 }
 
 #[test]
@@ -292,81 +298,81 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
 #[test]
 fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
     for (winner, fee) in [(1, 500), (2, 600)] {
-        let mut book = Book::funded();
-        pay_and_broadcast(&mut book, 1, LTC_WALLET);
-        book.put(pay(&book, 1, 2, 600)).unwrap();
-        book.refused(confirm_attempt(1, 2, None, 600, Vec::new()), Rule::AttemptState);
-        book.put(sign(1, 2)).unwrap();
+        let mut ledger = TestLedger::funded();
+        pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+        ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+        ledger.refused(confirm_attempt(1, 2, None, 600, Vec::new()), Rule::AttemptState);
+        ledger.execute(sign(1, 2)).unwrap();
         // The other transaction's change doesn't exist.
         let other = change(1, 3 - winner, 7_000);
-        book.refused(confirm_attempt(1, winner, None, fee, other), Rule::WalletState);
-        book.put(confirm_attempt(1, winner, None, fee, change(1, winner, 7_000))).unwrap();
-        assert_eq!(status(&book, 1), "confirmed");
-        assert_eq!(held(&book, LTC_WALLET), (1_800_000 - 1_000 - fee, 0));
+        ledger.refused(confirm_attempt(1, winner, None, fee, other), Rule::WalletState);
+        ledger.execute(confirm_attempt(1, winner, None, fee, change(1, winner, 7_000))).unwrap();
+        assert_eq!(status(&ledger, 1), "confirmed");
+        assert_eq!(held(&ledger, LTC_WALLET), (1_800_000 - 1_000 - fee, 0));
     }
 }
 
 /// Its hold stays.
 #[test]
 fn a_payment_with_a_signed_attempt_never_fails() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, LTC_WALLET);
-    book.put(pay(&book, 1, 2, 600)).unwrap();
-    book.refused(book.fail(1), Rule::TransferState);
-    assert_eq!(held(&book, LTC_WALLET), (1_800_000, 2_000));
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.refused(ledger.fail(1), Rule::TransferState);
+    assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 2_000));
 }
 
 #[test]
 fn only_its_quorum_can_raise_a_payments_fee_cap() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-        pay_and_broadcast(&mut book, n, wallet);
-        book.refused(pay(&book, n, 2, 1_500), Rule::FeeCap);
+        pay_and_broadcast(&mut ledger, n, wallet);
+        ledger.refused(pay(&ledger, n, 2, 1_500), Rule::FeeCap);
         // The cap must be higher than before, and the policy must allow it.
-        book.refused(ask(&book, n, raise(n, 1_000)), Rule::FeeCap);
-        book.refused(ask(&book, n, raise(n, 1_000_000)), Rule::FeeCap);
-        book.put(ask(&book, n, raise(n, 2_000))).unwrap();
-        book.approve(proposal_id(n), &[ANN]);
-        book.refused(pay(&book, n, 2, 1_500), Rule::FeeCap);
-        assert_eq!(held(&book, wallet).1, 2_000);
-        book.approve(proposal_id(n), &[BEN]);
-        assert_eq!(held(&book, wallet).1, 3_000);
-        book.put(pay(&book, n, 2, 1_500)).unwrap();
-        assert_eq!(book.authorised(n, 2), Ok(()), "people approved the payment and its new cap");
-        book.put(sign(n, 2)).unwrap();
-        book.put(confirm_attempt(n, 2, None, 1_400, Vec::new())).unwrap();
-        assert_eq!(held(&book, wallet), (1_800_000 - 2_400, 0));
+        ledger.refused(ask(&ledger, n, raise(n, 1_000)), Rule::FeeCap);
+        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), Rule::FeeCap);
+        ledger.execute(ask(&ledger, n, raise(n, 2_000))).unwrap();
+        ledger.approve(proposal_id(n), &[ANN]);
+        ledger.refused(pay(&ledger, n, 2, 1_500), Rule::FeeCap);
+        assert_eq!(held(&ledger, wallet).1, 2_000);
+        ledger.approve(proposal_id(n), &[BEN]);
+        assert_eq!(held(&ledger, wallet).1, 3_000);
+        ledger.execute(pay(&ledger, n, 2, 1_500)).unwrap();
+        assert_eq!(ledger.authorised(n, 2), Ok(()), "people approved the payment and its new cap");
+        ledger.execute(sign(n, 2)).unwrap();
+        ledger.execute(confirm_attempt(n, 2, None, 1_400, Vec::new())).unwrap();
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 2_400, 0));
     }
 }
 
 /// Transfer 1, approved, whose fee comes out of its amount.
-fn with_its_fee(wallet: WalletId, amount: u128) -> Book {
-    let mut book = Book::funded();
-    let mut request = book.request(1, wallet, amount);
+fn with_its_fee(wallet: WalletId, amount: u128) -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    let mut request = ledger.request(1, wallet, amount);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
     intent.includes_fee = true;
-    book.put(request).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book
+    ledger.execute(request).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger
 }
 
 #[test]
 fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
-        let mut book = with_its_fee(wallet, 2_500);
-        book.put(pay(&book, 1, 1, 500)).unwrap();
-        book.put(sign(1, 1)).unwrap();
+        let mut ledger = with_its_fee(wallet, 2_500);
+        ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
+        ledger.execute(sign(1, 1)).unwrap();
         // A child would spend other clients' change.
-        let child = authorise_return(&book, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
-        book.refused(child, Rule::AttemptState);
-        book.refused(ask(&book, 1, raise(1, 2_500)), Rule::FeeCap);
-        propose_and_approve(&mut book, 1, raise(1, 2_000));
-        assert_eq!(held(&book, wallet), (1_800_000, 2_500), "all of it is held already");
-        book.put(pay(&book, 1, 2, 1_500)).unwrap();
-        assert_eq!(book.authorised(1, 2), Ok(()));
-        book.put(sign(1, 2)).unwrap();
-        book.put(confirm_attempt(1, 2, None, 1_500, Vec::new())).unwrap();
-        assert_eq!(held(&book, wallet), (1_800_000 - 2_500, 0));
+        let child = authorise_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
+        ledger.refused(child, Rule::AttemptState);
+        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), Rule::FeeCap);
+        propose_and_approve(&mut ledger, 1, raise(1, 2_000));
+        assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
+        ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
+        assert_eq!(ledger.authorised(1, 2), Ok(()));
+        ledger.execute(sign(1, 2)).unwrap();
+        ledger.execute(confirm_attempt(1, 2, None, 1_500, Vec::new())).unwrap();
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 2_500, 0));
     }
 }
 
@@ -374,334 +380,342 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
 /// price of gas.
 #[test]
 fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
-        pay_and_broadcast(&mut book, n, wallet);
-        propose_and_approve(&mut book, n, abandon(n));
+        pay_and_broadcast(&mut ledger, n, wallet);
+        propose_and_approve(&mut ledger, n, abandon(n));
     }
-    let cancel = |book: &Book, n| authorise_return(book, n, 2, ReturnPurpose::Cancellation, 400);
-    book.refused(cancel(&book, 1), Rule::AttemptState);
-    book.put(cancel(&book, 2)).unwrap();
+    let cancel =
+        |ledger: &TestLedger, n| authorise_return(ledger, n, 2, ReturnPurpose::Cancellation, 400);
+    ledger.refused(cancel(&ledger, 1), Rule::AttemptState);
+    ledger.execute(cancel(&ledger, 2)).unwrap();
 }
 
 #[test]
 fn an_uncovered_higher_fee_cap_is_refused_at_the_last_approval() {
-    let mut book = Book::funded();
-    book.put(book.request(1, LTC_WALLET, 999_000)).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.request(2, LTC_WALLET, 799_000)).unwrap();
-    book.put(ask(&book, 1, raise(1, 2_000))).unwrap();
-    book.approve(proposal_id(1), &[ANN]);
-    let last = book.answer(proposal_id(1), BEN, strongroom_domain::statement::Answer::Approve);
-    book.refused(last, Rule::AccountOverdraw);
+    let mut ledger = TestLedger::funded();
+    ledger.execute(ledger.request(1, LTC_WALLET, 999_000)).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
+    ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
+    ledger.approve(proposal_id(1), &[ANN]);
+    let last = ledger.answer(proposal_id(1), BEN, strongroom_domain::statement::Answer::Approve);
+    ledger.refused(last, Rule::AccountOverdraw);
 }
 
 #[test]
 fn an_abandoned_payment_gives_back_all_but_the_fee() {
     for (wallet, back) in [(LTC_WALLET, 9_000), (ETH_WALLET, 0)] {
-        let mut book = Book::funded();
-        pay_and_broadcast(&mut book, 1, wallet);
-        let cancel = authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900);
-        book.refused(cancel.clone(), Rule::TransferState);
-        propose_and_approve(&mut book, 1, abandon(1));
-        book.refused(pay(&book, 1, 2, 900), Rule::TransferState);
-        book.put(cancel).unwrap();
-        assert_eq!(book.authorised(1, 2), Ok(()));
-        book.put(sign(1, 2)).unwrap();
+        let mut ledger = TestLedger::funded();
+        pay_and_broadcast(&mut ledger, 1, wallet);
+        let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+        ledger.refused(cancel.clone(), Rule::TransferState);
+        propose_and_approve(&mut ledger, 1, abandon(1));
+        ledger.refused(pay(&ledger, 1, 2, 900), Rule::TransferState);
+        ledger.execute(cancel).unwrap();
+        assert_eq!(ledger.authorised(1, 2), Ok(()));
+        ledger.execute(sign(1, 2)).unwrap();
         let coins = if back > 0 { change(1, 2, back) } else { Vec::new() };
-        book.refused(cancelled(1, 1, 500, Vec::new()), Rule::AttemptState);
-        book.put(cancelled(1, 2, 800, coins)).unwrap();
-        assert_eq!(status(&book, 1), "abandoned");
-        assert_eq!(held(&book, wallet), (1_800_000 - 800, 0));
-        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
-        assert_eq!(book.state.proposals[&proposal_id(1)].name(), "fulfilled");
+        ledger.refused(cancelled(1, 1, 500, Vec::new()), Rule::AttemptState);
+        ledger.execute(cancelled(1, 2, 800, coins)).unwrap();
+        assert_eq!(status(&ledger, 1), "abandoned");
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
+        assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
+        assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");
     }
 }
 
 #[test]
 fn an_abandoned_payment_that_confirms_first_is_paid_once() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    propose_and_approve(&mut book, 1, abandon(1));
-    book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.put(sign(1, 2)).unwrap();
-    book.put(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
-    book.refused(cancelled(1, 2, 900, Vec::new()), Rule::TransferState);
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 1_450, 0));
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    propose_and_approve(&mut ledger, 1, abandon(1));
+    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(sign(1, 2)).unwrap();
+    ledger.execute(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
+    ledger.refused(cancelled(1, 2, 900, Vec::new()), Rule::TransferState);
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_450, 0));
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
+    assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
 }
 
 #[test]
 fn a_payment_that_no_signer_has_heard_of_cannot_be_abandoned() {
-    let mut book = Book::funded();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.refused(ask(&book, 1, abandon(1)), Rule::TransferState);
-    book.put(book.attempt(1, 1)).unwrap();
-    book.put(ask(&book, 1, abandon(1))).unwrap();
+    let mut ledger = TestLedger::funded();
+    ledger.approve_transfer(1, LTC_WALLET, 1_000);
+    ledger.refused(ask(&ledger, 1, abandon(1)), Rule::TransferState);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    ledger.execute(ask(&ledger, 1, abandon(1))).unwrap();
 }
 
 #[test]
 fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
-    let mut book = Book::funded();
-    book.start_signing(1, ETH_WALLET, 1_000);
-    pay_and_broadcast(&mut book, 2, ETH_WALLET);
-    book.refused(book.fail(1), Rule::NonceGap);
-    let cancel = authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900);
-    book.put(cancel.clone()).unwrap();
-    assert_eq!(book.put(cancel), Ok(vec![]), "a repeated step is no news");
-    assert_eq!(book.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
-    book.put(sign(1, 2)).unwrap();
-    book.put(cancelled(1, 2, 900, Vec::new())).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 900, 2_000));
-    let balance = balance(&book);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
+    ledger.refused(ledger.fail(1), Rule::NonceGap);
+    let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+    ledger.execute(cancel.clone()).unwrap();
+    assert_eq!(ledger.execute(cancel), Ok(vec![]), "a repeated step is no news");
+    assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    ledger.execute(sign(1, 2)).unwrap();
+    ledger.execute(cancelled(1, 2, 900, Vec::new())).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 900, 2_000));
+    let balance = balance(&ledger);
     assert!(balance.addresses().all(|(_, account)| account.released.is_empty()));
 }
 
 #[test]
 fn signers_cancel_an_unsigned_payment_without_a_quorum() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
-        let mut book = Book::funded();
-        book.start_signing(1, wallet, 1_000);
-        book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-        assert_eq!(book.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
-        book.refused(book.fail(1), Rule::TransferState);
-        book.put(sign(1, 2)).unwrap();
-        book.put(cancelled(1, 2, 800, Vec::new())).unwrap();
-        assert_eq!(held(&book, wallet), (1_800_000 - 800, 0));
+        let mut ledger = TestLedger::funded();
+        ledger.start_signing(1, wallet, 1_000);
+        ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+        assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+        ledger.refused(ledger.fail(1), Rule::TransferState);
+        ledger.execute(sign(1, 2)).unwrap();
+        ledger.execute(cancelled(1, 2, 800, Vec::new())).unwrap();
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
     }
 }
 
 #[test]
 fn a_nonce_that_nobody_waits_for_is_released() {
-    let mut book = Book::funded();
-    book.start_signing(1, ETH_WALLET, 1_000);
-    book.put(book.fail(1)).unwrap();
-    book.start_signing(2, ETH_WALLET, 1_000);
-    pay_and_broadcast(&mut book, 3, ETH_WALLET);
-    book.refused(book.fail(2), Rule::NonceGap);
+    let mut ledger = TestLedger::funded();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    ledger.execute(ledger.fail(1)).unwrap();
+    ledger.start_signing(2, ETH_WALLET, 1_000);
+    pay_and_broadcast(&mut ledger, 3, ETH_WALLET);
+    ledger.refused(ledger.fail(2), Rule::NonceGap);
 }
 
 #[test]
 fn a_reorganised_payment_stays_held_until_its_chain_decides() {
     for (wallet, back) in [(LTC_WALLET, 7_000), (ETH_WALLET, 0)] {
-        let mut book = Book::funded();
-        pay_and_broadcast(&mut book, 1, wallet);
-        let before = book.state.wallets[&wallet].clone();
+        let mut ledger = TestLedger::funded();
+        pay_and_broadcast(&mut ledger, 1, wallet);
+        let before = ledger.state.wallets[&wallet].clone();
         let coins = if back > 0 { change(1, 1, back) } else { Vec::new() };
         let confirm = confirm_attempt(1, 1, None, 450, coins);
-        book.put(confirm.clone()).unwrap();
-        assert_eq!(held(&book, wallet), (1_800_000 - 1_450, 0));
-        book.put(undo(1)).unwrap();
-        assert_eq!(status(&book, 1), "broadcast");
-        assert_eq!(held(&book, wallet), (1_800_000, 1_450), "nobody can ask for it again");
+        ledger.execute(confirm.clone()).unwrap();
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
+        ledger.execute(undo(1)).unwrap();
+        assert_eq!(status(&ledger, 1), "broadcast");
+        assert_eq!(held(&ledger, wallet), (1_800_000, 1_450), "nobody can ask for it again");
         if wallet == LTC_WALLET {
-            assert_eq!(book.state.wallets[&wallet], before, "there is no change to spend");
+            assert_eq!(ledger.state.wallets[&wallet], before, "there is no change to spend");
         }
         // Its approvals are used up.
-        book.put(pay(&book, 1, 2, 600)).unwrap_err();
-        book.refused(ask(&book, 1, raise(1, 2_000)), Rule::TransferState);
-        book.authorised(1, 1).unwrap_err();
-        book.put(confirm).unwrap();
-        assert_eq!(held(&book, wallet), (1_800_000 - 1_450, 0));
-        book.put(settle(1)).unwrap();
-        assert_eq!(status(&book, 1), "confirmed");
-        book.refused(undo(1), Rule::TransferState);
+        ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
+        ledger.refused(ask(&ledger, 1, raise(1, 2_000)), Rule::TransferState);
+        ledger.authorised(1, 1).unwrap_err();
+        ledger.execute(confirm).unwrap();
+        assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
+        ledger.execute(settle(1)).unwrap();
+        assert_eq!(status(&ledger, 1), "confirmed");
+        ledger.refused(undo(1), Rule::TransferState);
     }
 }
 
 #[test]
 fn a_payments_change_is_added_only_once() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, LTC_WALLET);
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let coins = change(1, 1, 7_000);
     let twice = || confirm_attempt(1, 1, None, 450, [coins.clone(), coins.clone()].concat());
-    book.refused(twice(), Rule::WalletState);
-    book.put(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
+    ledger.refused(twice(), Rule::WalletState);
+    ledger.execute(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
     // A reorganisation removes the change while another transfer has it.
-    book.approve_transfer(2, LTC_WALLET, 1_000);
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
     let spends = Spends::Utxos(vec![coins[0].outpoint.clone()]);
     let transfer = transfer(2);
     let attempt = attempt_of(LTC_WALLET, 1);
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book.put(undo(1)).unwrap();
-    book.refused(twice(), Rule::WalletState);
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.execute(undo(1)).unwrap();
+    ledger.refused(twice(), Rule::WalletState);
 }
 
 /// The higher fee is that of another attempt.
 #[test]
 fn the_institution_pays_a_higher_fee_after_a_reorganisation() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    book.put(pay(&book, 1, 2, 600)).unwrap();
-    book.put(sign(1, 2)).unwrap();
-    book.put(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
-    book.put(undo(1)).unwrap();
-    book.put(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 1_500, 0));
-    assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
-    assert_eq!(balance(&book).of(ETH).amount, Amount::new(1_800_000 - 1_600));
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.execute(sign(1, 2)).unwrap();
+    ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
+    ledger.execute(undo(1)).unwrap();
+    ledger.execute(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
+    assert_eq!(balance(&ledger).of(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
 
 /// The higher amount is that of another attempt.
 #[test]
 fn the_institution_pays_a_higher_amount_after_a_reorganisation() {
-    let mut book = with_its_fee(ETH_WALLET, 1_900);
+    let mut ledger = with_its_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
-        book.put(pay(&book, 1, attempt, fee)).unwrap();
-        book.put(sign(1, attempt)).unwrap();
+        ledger.execute(pay(&ledger, 1, attempt, fee)).unwrap();
+        ledger.execute(sign(1, attempt)).unwrap();
     }
-    book.put(confirm_attempt(1, 2, None, 300, Vec::new())).unwrap();
-    book.put(undo(1)).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000, 1_300));
+    ledger.execute(confirm_attempt(1, 2, None, 300, Vec::new())).unwrap();
+    ledger.execute(undo(1)).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000, 1_300));
     let mut first = confirm_attempt(1, 1, None, 400, Vec::new());
     let Command::ConfirmTransfer { confirmed, .. } = &mut first else { unreachable!() };
     confirmed.paid = Amount::new(1_400);
-    book.put(first).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 1_300, 0));
-    assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
+    ledger.execute(first).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_300, 0));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
 }
 
 /// The institution paid it for a reorganised payment.
 #[test]
 fn the_client_does_not_get_what_the_institution_paid() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    book.put(pay(&book, 1, 2, 600)).unwrap();
-    book.put(sign(1, 2)).unwrap();
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.execute(sign(1, 2)).unwrap();
     for (attempt, fee) in [(1, 500), (2, 600)] {
-        book.put(confirm_attempt(1, attempt, None, fee, Vec::new())).unwrap();
-        book.put(undo(1)).unwrap();
-        assert_eq!(held(&book, ETH_WALLET), (1_800_000, 1_500), "after attempt {attempt}");
-        assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
+        ledger.execute(confirm_attempt(1, attempt, None, fee, Vec::new())).unwrap();
+        ledger.execute(undo(1)).unwrap();
+        assert_eq!(held(&ledger, ETH_WALLET), (1_800_000, 1_500), "after attempt {attempt}");
+        assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
     }
 }
 
 #[test]
 fn a_quorum_can_cancel_a_reorganised_payment() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    book.put(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
-    book.put(undo(1)).unwrap();
-    let cancel = authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900);
-    book.refused(cancel.clone(), Rule::TransferState);
-    propose_and_approve(&mut book, 1, abandon(1));
-    book.put(cancel).unwrap();
-    assert_eq!(book.authorised(1, 2), Ok(()));
-    book.put(sign(1, 2)).unwrap();
-    book.put(cancelled(1, 2, 800, Vec::new())).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 800, 0));
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
+    ledger.execute(undo(1)).unwrap();
+    let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+    ledger.refused(cancel.clone(), Rule::TransferState);
+    propose_and_approve(&mut ledger, 1, abandon(1));
+    ledger.execute(cancel).unwrap();
+    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    ledger.execute(sign(1, 2)).unwrap();
+    ledger.execute(cancelled(1, 2, 800, Vec::new())).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 800, 0));
 }
 
 #[test]
 fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    pay_and_broadcast(&mut book, 2, ETH_WALLET);
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     let foreign = || excluded(1, txid(9), Vec::new());
     for wrong in [
         excluded(1, transaction_id(1, 1), Vec::new()),
         excluded(1, "0x12".to_owned(), Vec::new()),
         excluded(3, txid(9), Vec::new()),
     ] {
-        book.refused(ask(&book, 1, wrong), Rule::TransferState);
+        ledger.refused(ask(&ledger, 1, wrong), Rule::TransferState);
     }
-    book.put(ask(&book, 1, foreign())).unwrap();
-    book.approve(proposal_id(1), &[ANN]);
-    assert_eq!(status(&book, 1), "broadcast", "one approval is not enough");
-    book.approve(proposal_id(1), &[BEN]);
-    assert_eq!(status(&book, 1), "failed");
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000, 2_000), "only the second payment holds money");
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "fulfilled");
+    ledger.execute(ask(&ledger, 1, foreign())).unwrap();
+    ledger.approve(proposal_id(1), &[ANN]);
+    assert_eq!(status(&ledger, 1), "broadcast", "one approval is not enough");
+    ledger.approve(proposal_id(1), &[BEN]);
+    assert_eq!(status(&ledger, 1), "failed");
+    assert_eq!(
+        held(&ledger, ETH_WALLET),
+        (1_800_000, 2_000),
+        "only the second payment holds money"
+    );
+    assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
+    assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");
     // The nonce is used, so the payment can be requested again with the next one.
-    assert_eq!(balance(&book).lowest_nonce(), 2);
-    pay_and_broadcast(&mut book, 3, ETH_WALLET);
-    assert_eq!(balance(&book).reserved[&transfer(3)].account_nonce, Some(2));
+    assert_eq!(balance(&ledger).lowest_nonce(), 2);
+    pay_and_broadcast(&mut ledger, 3, ETH_WALLET);
+    assert_eq!(balance(&ledger).reserved[&transfer(3)].account_nonce, Some(2));
 }
 
 #[test]
 fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, LTC_WALLET);
-    let coins = |book: &Book| book.state.wallets[&LTC_WALLET].holding().unwrap().funds.clone();
-    let Funds::Coins(before) = coins(&book) else { unreachable!() };
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    let coins =
+        |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds.clone();
+    let Funds::Coins(before) = coins(&ledger) else { unreachable!() };
     let lost: Vec<_> = before.reserved[&transfer(1)].keys().cloned().collect();
     let other = before.free.keys().next().unwrap().clone();
     for wrong in [Vec::new(), vec![other]] {
-        book.refused(ask(&book, 1, excluded(1, txid(9), wrong)), Rule::WalletReserved);
+        ledger.refused(ask(&ledger, 1, excluded(1, txid(9), wrong)), Rule::WalletReserved);
     }
-    propose_and_approve(&mut book, 1, excluded(1, txid(9), lost));
-    assert_eq!(status(&book, 1), "failed");
-    assert_eq!(held(&book, LTC_WALLET), (1_800_000, 0));
-    let Funds::Coins(after) = coins(&book) else { unreachable!() };
+    propose_and_approve(&mut ledger, 1, excluded(1, txid(9), lost));
+    assert_eq!(status(&ledger, 1), "failed");
+    assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 0));
+    let Funds::Coins(after) = coins(&ledger) else { unreachable!() };
     assert_eq!(after.free, before.free, "what others have spent is gone");
 }
 
 #[test]
 fn payments_skip_nonces_that_others_have_used() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    propose_and_approve(&mut book, 1, skipping(1, 5));
-    pay_and_broadcast(&mut book, 2, ETH_WALLET);
-    assert_eq!(balance(&book).reserved[&transfer(2)].account_nonce, Some(5));
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    propose_and_approve(&mut ledger, 1, skipping(1, 5));
+    pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
+    assert_eq!(balance(&ledger).reserved[&transfer(2)].account_nonce, Some(5));
 }
 
 /// The client pays no more than was approved.
 #[test]
 fn the_policy_limits_the_cost_of_a_cancellation() {
-    let mut book = Book::funded();
-    crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
+    let mut ledger = TestLedger::funded();
+    crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         policy.cancellation_fees.insert(Network::ETHEREUM_DEV, Amount::new(6_000));
     });
     // Without a quorum it stays within the approved fee cap.
-    book.start_signing(1, ETH_WALLET, 1_000);
-    pay_and_broadcast(&mut book, 2, ETH_WALLET);
-    book.refused(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 5_000), Rule::FeeCap);
-    propose_and_approve(&mut book, 1, abandon(1));
-    book.refused(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 6_001), Rule::FeeCap);
-    book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
-    let authorised = book.audited.authorised(transfer(1), 2, book.now).unwrap();
+    ledger.start_signing(1, ETH_WALLET, 1_000);
+    pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
+    ledger
+        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000), Rule::FeeCap);
+    propose_and_approve(&mut ledger, 1, abandon(1));
+    ledger
+        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001), Rule::FeeCap);
+    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
+    let authorised = ledger.audited.authorised(transfer(1), 2, ledger.now).unwrap();
     assert_eq!(authorised.cancellation_cap(), Amount::new(6_000), "signers accept that too");
-    book.put(sign(1, 2)).unwrap();
-    book.put(cancelled(1, 2, 4_500, Vec::new())).unwrap();
-    assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 1_000, 2_000));
-    assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
-    assert_eq!(balance(&book).of(ETH).amount, Amount::new(1_800_000 - 4_500));
+    ledger.execute(sign(1, 2)).unwrap();
+    ledger.execute(cancelled(1, 2, 4_500, Vec::new())).unwrap();
+    assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
+    assert_eq!(balance(&ledger).of(ETH).amount, Amount::new(1_800_000 - 4_500));
 }
 
 #[test]
 fn the_approval_of_a_cancellation_ends_with_its_payment() {
     for ending in [fail_on_chain(1, 1), confirm_attempt(1, 1, None, 450, Vec::new())] {
         for (has_expired, expected) in [(false, "voided"), (true, "expired")] {
-            let mut book = Book::funded();
-            pay_and_broadcast(&mut book, 1, ETH_WALLET);
-            propose_and_approve(&mut book, 1, abandon(1));
+            let mut ledger = TestLedger::funded();
+            pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+            propose_and_approve(&mut ledger, 1, abandon(1));
             if has_expired {
-                book.wait(7_200);
-                book.put(Command::ExpireProposal { proposal: proposal_id(1) }).unwrap();
+                ledger.wait(7_200);
+                ledger.execute(Command::ExpireProposal { proposal: proposal_id(1) }).unwrap();
             }
-            book.put(ending.clone()).unwrap();
-            assert_eq!(book.state.proposals[&proposal_id(1)].name(), expected);
+            ledger.execute(ending.clone()).unwrap();
+            assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), expected);
         }
     }
 }
 
 #[test]
 fn an_abandonment_can_be_repeated_if_its_approval_expired() {
-    let mut book = Book::funded();
-    pay_and_broadcast(&mut book, 1, ETH_WALLET);
-    propose_and_approve(&mut book, 1, abandon(1));
-    book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-    book.wait(7_200);
-    let refusal = book.authorised(1, 2).unwrap_err();
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
+    propose_and_approve(&mut ledger, 1, abandon(1));
+    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.wait(7_200);
+    let refusal = ledger.authorised(1, 2).unwrap_err();
     assert_eq!(refusal.rule, Rule::SignerExpired);
     let Refusal { rule, reason } = refusal;
     let refused = AttemptRefused { attempt: 2, signer: signer(4), rule, reason };
-    book.put(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
-    propose_and_approve(&mut book, 2, abandon(1));
-    assert_eq!(book.authorised(1, 2), Ok(()));
-    let attempts = book.state.transfers[&transfer(1)].attempts().unwrap();
+    ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
+    propose_and_approve(&mut ledger, 2, abandon(1));
+    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     assert!(attempts.refused.is_empty(), "signers are asked again");
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
+    assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
 }

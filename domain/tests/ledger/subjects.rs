@@ -3,10 +3,10 @@
 //! the log also gets a hash of the journal of who read the data. It never has the data itself.
 
 use crate::{
-    book::*,
     clearances::{SERVER, book_with_compliance_server},
     golden::same_text,
     institution::no_signature,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -51,58 +51,58 @@ fn sealed(at: Timestamp, until: Timestamp) -> Command {
 }
 
 /// A log with every event about personal data.
-pub(crate) fn everything() -> Book {
-    let mut book = book_with_compliance_server();
-    book.wait(1);
-    book.put(signed(erased(book.now, &[Purpose::Contact]))).unwrap();
+pub(crate) fn everything() -> TestLedger {
+    let mut ledger = book_with_compliance_server();
+    ledger.wait(1);
+    ledger.execute(signed(erased(ledger.now, &[Purpose::Contact]))).unwrap();
     let deferred = ErasureDeferred {
         subject: SubjectId::from(CLIENT),
         until: None,
         law: label("AMLR 77"),
-        signed: by_server(book.now),
+        signed: by_server(ledger.now),
     };
-    book.put(signed(subjects::Command::DeferErasure(deferred))).unwrap();
-    book.wait(60);
-    book.put(signed(destroyed(book.now, book.now))).unwrap();
-    book.put(sealed(book.now, book.now)).unwrap();
-    book
+    ledger.execute(signed(subjects::Command::DeferErasure(deferred))).unwrap();
+    ledger.wait(60);
+    ledger.execute(signed(destroyed(ledger.now, ledger.now))).unwrap();
+    ledger.execute(sealed(ledger.now, ledger.now)).unwrap();
+    ledger
 }
 
 #[test]
 fn a_day_of_the_journal_is_sealed_once_and_when_it_is_over() {
-    let mut book = everything();
-    let first = book.now;
-    let head = book.state.head;
-    book.put(sealed(book.now, book.now)).unwrap();
-    assert_eq!(book.state.head, head, "a repetition has no effect");
-    book.refused(sealed(book.now, book.now.plus_seconds(1)), Rule::SubjectInvalid);
-    book.wait(60);
-    book.put(sealed(book.now, book.now)).unwrap();
-    assert_eq!(book.state.subjects.sealed(), Some((first, book.now, Digest([5; 32]))));
+    let mut ledger = everything();
+    let first = ledger.now;
+    let head = ledger.state.head;
+    ledger.execute(sealed(ledger.now, ledger.now)).unwrap();
+    assert_eq!(ledger.state.head, head, "a repetition has no effect");
+    ledger.refused(sealed(ledger.now, ledger.now.plus_seconds(1)), Rule::SubjectInvalid);
+    ledger.wait(60);
+    ledger.execute(sealed(ledger.now, ledger.now)).unwrap();
+    assert_eq!(ledger.state.subjects.sealed(), Some((first, ledger.now, Digest([5; 32]))));
 }
 
 #[test]
 fn the_log_says_what_must_be_erased_again_after_a_restore() {
-    let book = everything();
+    let ledger = everything();
     let erased: Vec<_> =
-        book.state.subjects.erased().map(|(subject, purpose, _)| (subject, purpose)).collect();
+        ledger.state.subjects.erased().map(|(subject, purpose, _)| (subject, purpose)).collect();
     assert_eq!(erased, [(SubjectId::from(CLIENT), Purpose::Contact)]);
-    assert_eq!(book.state.subjects.oldest_backup(), book.now);
+    assert_eq!(ledger.state.subjects.oldest_backup(), ledger.now);
 }
 
 #[test]
 fn the_compliance_server_signs_a_whole_text_about_personal_data() {
-    let book = everything();
-    let text = statement::personal_data(LOG, &erased(book.now, &[Purpose::Contact]));
+    let ledger = everything();
+    let text = statement::personal_data(LOG, &erased(ledger.now, &[Purpose::Contact]));
     same_text("personal-data.v1.txt", &text);
 }
 
 /// Otherwise the log would tell everybody that somebody was under suspicion.
 #[test]
 fn an_erased_case_is_never_in_the_log() {
-    let mut book = book_with_compliance_server();
-    book.refused(
-        signed(erased(book.now, &[Purpose::Contact, Purpose::Case])),
+    let mut ledger = book_with_compliance_server();
+    ledger.refused(
+        signed(erased(ledger.now, &[Purpose::Contact, Purpose::Case])),
         Rule::SubjectInvalid,
     );
 }
@@ -110,20 +110,20 @@ fn an_erased_case_is_never_in_the_log() {
 /// An erasure is recorded once.
 #[test]
 fn only_the_compliance_server_has_an_erasure_recorded() {
-    let mut book = book_with_compliance_server();
-    book.wait(60);
-    let first = book.now;
-    let earlier = book.now.plus_seconds(1);
-    book.wait(60);
-    let newest = signed(erased(book.now, &[Purpose::Identity]));
-    let count = book.put(newest.clone()).unwrap().len();
-    assert_eq!((count, book.put(newest)), (1, Ok(Vec::new())), "it is repeated");
+    let mut ledger = book_with_compliance_server();
+    ledger.wait(60);
+    let first = ledger.now;
+    let earlier = ledger.now.plus_seconds(1);
+    ledger.wait(60);
+    let newest = signed(erased(ledger.now, &[Purpose::Identity]));
+    let count = ledger.execute(newest.clone()).unwrap().len();
+    assert_eq!((count, ledger.execute(newest)), (1, Ok(Vec::new())), "it is repeated");
     for at in [first, earlier] {
-        book.refused(signed(erased(at, &[Purpose::Identity])), Rule::SubjectInvalid);
+        ledger.refused(signed(erased(at, &[Purpose::Identity])), Rule::SubjectInvalid);
     }
-    book.refused(signed(erased(book.now, &[])), Rule::SubjectInvalid);
-    let unsigned = Command::RecordSubject(erased(book.now, &[Purpose::Contact]));
-    book.refused(unsigned, Rule::ClearanceInvalid);
-    let later = book.now.plus_seconds(3_600);
-    book.refused(signed(destroyed(book.now, later)), Rule::SubjectInvalid);
+    ledger.refused(signed(erased(ledger.now, &[])), Rule::SubjectInvalid);
+    let unsigned = Command::RecordSubject(erased(ledger.now, &[Purpose::Contact]));
+    ledger.refused(unsigned, Rule::ClearanceInvalid);
+    let later = ledger.now.plus_seconds(3_600);
+    ledger.refused(signed(destroyed(ledger.now, later)), Rule::SubjectInvalid);
 }

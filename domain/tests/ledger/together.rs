@@ -2,12 +2,12 @@
 //! would have had the same result.
 
 use crate::{
-    book::*,
     bookings::{self, BUYER_LTC, between, sale},
     commands::seen,
     forgery::check_cannot_be_altered,
     golden::same_text,
     governance,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -23,16 +23,16 @@ use strongroom_domain::{
 const MONEY: u128 = 1_800_000;
 
 /// An institution in which two of the treasury approve transfers and bookings.
-fn exchange() -> Book {
-    let mut book = Book::with_officers();
-    bookings::allow(&mut book, "treasury");
-    book
+fn exchange() -> TestLedger {
+    let mut ledger = TestLedger::with_officers();
+    bookings::allow(&mut ledger, "treasury");
+    ledger
 }
 
 /// Requests payments of these amounts in LTC, numbered from 1.
-fn request(book: &mut Book, amounts: &[u128]) -> Vec<ProposalId> {
+fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
     let requests = amounts.iter().zip(1..).map(|(amount, n)| {
-        book.put(book.request(n, LTC_WALLET, *amount)).unwrap();
+        ledger.execute(ledger.request(n, LTC_WALLET, *amount)).unwrap();
         transfer_proposal(n)
     });
     requests.collect()
@@ -50,16 +50,20 @@ fn signed_over(text: &str, proposals: &[ProposalId], approver: PersonId) -> Comm
     }
 }
 
-fn approval(book: &Book, proposals: &[ProposalId], approver: PersonId) -> Command {
-    let text = statement_together(&book.state, proposals, approver).unwrap_or_default();
+fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: PersonId) -> Command {
+    let text = statement_together(&ledger.state, proposals, approver).unwrap_or_default();
     signed_over(&text, proposals, approver)
 }
 
 /// Records a list, and returns the proposals whose approval counted.
-fn approve(book: &mut Book, proposals: &[ProposalId], approver: PersonId) -> Vec<ProposalId> {
-    let mut one_by_one = book.clone();
-    let events = book.put(approval(book, proposals, approver)).unwrap();
-    let entry = book.history.get(one_by_one.history.len());
+fn approve(
+    ledger: &mut TestLedger,
+    proposals: &[ProposalId],
+    approver: PersonId,
+) -> Vec<ProposalId> {
+    let mut one_by_one = ledger.clone();
+    let events = ledger.execute(approval(ledger, proposals, approver)).unwrap();
+    let entry = ledger.history.get(one_by_one.history.len());
     let has_events = |id: &&ProposalId| {
         let mut streams = entry.into_iter().flat_map(|entry| &entry.events);
         streams.any(|(stream, _)| *stream == strongroom_domain::Stream::Proposal(**id))
@@ -67,7 +71,8 @@ fn approve(book: &mut Book, proposals: &[ProposalId], approver: PersonId) -> Vec
     let counted: Vec<_> = proposals.iter().filter(has_events).copied().collect();
     let mut expected = Vec::new();
     for id in &counted {
-        expected.extend(one_by_one.put(one_by_one.answer(*id, approver, Answer::Approve)).unwrap());
+        expected
+            .extend(one_by_one.execute(one_by_one.answer(*id, approver, Answer::Approve)).unwrap());
     }
     for event in &mut expected {
         if let Event::Proposal(ProposalEvent::Approved(approved)) = event {
@@ -75,49 +80,49 @@ fn approve(book: &mut Book, proposals: &[ProposalId], approver: PersonId) -> Vec
         }
     }
     assert_eq!(events, expected, "single answers have other events");
-    assert_eq!(book.state.accounts, one_by_one.state.accounts);
+    assert_eq!(ledger.state.accounts, one_by_one.state.accounts);
     counted
 }
 
-fn left_out_by(book: &Book, proposal: ProposalId, approver: PersonId) -> Rule {
-    why_left_out(&book.state, proposal, approver, book.now).rule
+fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: PersonId) -> Rule {
+    why_left_out(&ledger.state, proposal, approver, ledger.now).rule
 }
 
 /// A log in which two lists approve two transfers and a booking.
-pub(crate) fn approved() -> Book {
-    let mut book = exchange();
-    let mut proposals = request(&mut book, &[1_000, 2_000]);
-    proposals.push(bookings::open(&mut book, &sale("trades", 3_000)));
+pub(crate) fn approved() -> TestLedger {
+    let mut ledger = exchange();
+    let mut proposals = request(&mut ledger, &[1_000, 2_000]);
+    proposals.push(bookings::open(&mut ledger, &sale("trades", 3_000)));
     for approver in [ANN, BEN] {
-        assert_eq!(approve(&mut book, &proposals, approver), proposals);
+        assert_eq!(approve(&mut ledger, &proposals, approver), proposals);
     }
-    book
+    ledger
 }
 
 #[test]
 fn signers_sign_what_lists_have_approved() {
-    let mut book = approved();
-    book.put(book.attempt(2, 1)).unwrap();
-    assert_eq!(book.authorised(2, 1), Ok(()));
-    governance::change(&mut book, 2, PeopleChange::Remove { person: BEN });
-    assert_eq!(book.authorised(2, 1).unwrap_err().rule, Rule::SignerQuorum);
+    let mut ledger = approved();
+    ledger.execute(ledger.attempt(2, 1)).unwrap();
+    assert_eq!(ledger.authorised(2, 1), Ok(()));
+    governance::change(&mut ledger, 2, PeopleChange::Remove { person: BEN });
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::SignerQuorum);
 }
 
 #[test]
 fn the_statement_has_totals_and_every_warning() {
-    let mut book = exchange();
-    let mut proposals = request(&mut book, &[1_000, 2_000]);
-    let text = statement_together(&book.state, &proposals, ANN).unwrap();
+    let mut ledger = exchange();
+    let mut proposals = request(&mut ledger, &[1_000, 2_000]);
+    let text = statement_together(&ledger.state, &proposals, ANN).unwrap();
     same_text("approve-together.v1.txt", &text);
-    book.put(book.request(3, LTC_WALLET, 100_001)).unwrap();
-    let mut to_contract = book.request(4, ETH_WALLET, 4_000);
+    ledger.execute(ledger.request(3, LTC_WALLET, 100_001)).unwrap();
+    let mut to_contract = ledger.request(4, ETH_WALLET, 4_000);
     let Command::RequestTransfer { intent, .. } = &mut to_contract else { panic!() };
     intent.to_contract = true;
     intent.includes_fee = true;
-    book.put(to_contract).unwrap();
-    let booking = bookings::open(&mut book, &sale("trades", 3_000));
+    ledger.execute(to_contract).unwrap();
+    let booking = bookings::open(&mut ledger, &sale("trades", 3_000));
     proposals.extend([transfer_proposal(3), transfer_proposal(4), booking]);
-    let text = statement_together(&book.state, &proposals, ANN).unwrap();
+    let text = statement_together(&ledger.state, &proposals, ANN).unwrap();
     same_text("approve-together-mixed.v1.txt", &text);
     let (shared, parts) = text.split_once("\nNumber ").unwrap();
     let is_only_alone = |line: &&str| {
@@ -126,7 +131,7 @@ fn the_statement_has_totals_and_every_warning() {
         names.iter().any(|name| line.starts_with(name))
     };
     for (id, part) in proposals.iter().zip(parts.split("\nNumber ")) {
-        let alone = book.statement(*id, ANN, Answer::Approve);
+        let alone = ledger.statement(*id, ANN, Answer::Approve);
         for line in alone.lines().skip(5).filter(|line| !is_only_alone(line)) {
             assert!(part.contains(line) || shared.contains(line), "{line} is missing in\n{text}");
         }
@@ -135,23 +140,23 @@ fn the_statement_has_totals_and_every_warning() {
 
 #[test]
 fn a_signature_counts_only_for_its_own_list() {
-    let mut book = exchange();
-    let proposals = request(&mut book, &[1_000, 1_000, 1_000]);
+    let mut ledger = exchange();
+    let proposals = request(&mut ledger, &[1_000, 1_000, 1_000]);
     let [first, second, third] = proposals[..] else { panic!() };
-    let text = statement_together(&book.state, &[first, second], ANN).unwrap();
+    let text = statement_together(&ledger.state, &[first, second], ANN).unwrap();
     for other in [&[first][..], &[second, first], &[first, third], &proposals] {
-        book.refused(signed_over(&text, other, ANN), Rule::ApprovalSignature);
+        ledger.refused(signed_over(&text, other, ANN), Rule::ApprovalSignature);
     }
-    book.refused(signed_over(&text, &[first, second], BEN), Rule::ApprovalSignature);
-    let alone = book.statement(first, ANN, Answer::Approve);
-    book.refused(signed_over(&alone, &[first], ANN), Rule::ApprovalSignature);
-    let Command::ApproveTogether { approver, key, evidence, .. } = approval(&book, &[first], ANN)
+    ledger.refused(signed_over(&text, &[first, second], BEN), Rule::ApprovalSignature);
+    let alone = ledger.statement(first, ANN, Answer::Approve);
+    ledger.refused(signed_over(&alone, &[first], ANN), Rule::ApprovalSignature);
+    let Command::ApproveTogether { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
     else {
         panic!()
     };
     let answer = Answer::Approve;
     let single = Command::AnswerProposal { proposal: first, answer, approver, key, evidence };
-    book.refused(single, Rule::ApprovalSignature);
+    ledger.refused(single, Rule::ApprovalSignature);
 }
 
 #[test]
@@ -162,85 +167,85 @@ fn a_list_cannot_be_altered() {
 
 #[test]
 fn a_list_has_1_to_100_different_payments() {
-    let mut book = exchange();
-    let proposals = request(&mut book, &[1; MAX_TOGETHER + 1]);
-    book.refused(approval(&book, &[], ANN), Rule::CountLimit);
-    book.refused(approval(&book, &proposals, ANN), Rule::CountLimit);
-    book.refused(approval(&book, &[proposals[0]; 2], ANN), Rule::AlreadyAnswered);
+    let mut ledger = exchange();
+    let proposals = request(&mut ledger, &[1; MAX_TOGETHER + 1]);
+    ledger.refused(approval(&ledger, &[], ANN), Rule::CountLimit);
+    ledger.refused(approval(&ledger, &proposals, ANN), Rule::CountLimit);
+    ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), Rule::AlreadyAnswered);
     let removal = Subject::People(PeopleChange::Remove { person: DAN });
-    book.put(governance::propose(&book, 2, removal)).unwrap();
+    ledger.execute(governance::propose(&ledger, 2, removal)).unwrap();
     let with_removal = [proposals[0], governance::proposal_id(2)];
-    book.refused(approval(&book, &with_removal, ANN), Rule::ProposalKind);
-    assert_eq!(approve(&mut book, &proposals[1..], ANN).len(), MAX_TOGETHER);
+    ledger.refused(approval(&ledger, &with_removal, ANN), Rule::ProposalKind);
+    assert_eq!(approve(&mut ledger, &proposals[1..], ANN).len(), MAX_TOGETHER);
 }
 
 #[test]
 fn approvals_that_cannot_count_stop_no_others() {
-    let mut book = exchange();
-    let mut proposals = request(&mut book, &[1_000; 4]);
-    let mut own = book.request(5, LTC_WALLET, 1_000);
+    let mut ledger = exchange();
+    let mut proposals = request(&mut ledger, &[1_000; 4]);
+    let mut own = ledger.request(5, LTC_WALLET, 1_000);
     let Command::RequestTransfer { maker, .. } = &mut own else { panic!() };
     *maker = ANN;
-    book.put(own).unwrap();
+    ledger.execute(own).unwrap();
     proposals.push(transfer_proposal(5));
-    let signed_before = approval(&book, &proposals, ANN);
-    book.approve(proposals[0], &[ANN]);
-    book.approve(proposals[1], &[BEN, CAT]);
-    book.put(book.answer(proposals[2], ANN, Answer::Decline)).unwrap();
-    assert_eq!(approval(&book, &proposals, ANN), signed_before, "the text has changed");
-    assert_eq!(approve(&mut book, &proposals, ANN), [proposals[3]]);
-    assert_eq!(left_out_by(&book, proposals[1], ANN), Rule::ProposalNotOpen);
-    assert_eq!(left_out_by(&book, proposals[2], ANN), Rule::AlreadyAnswered);
-    assert_eq!(left_out_by(&book, proposals[4], ANN), Rule::MakerChecker);
-    assert_eq!(book.put(signed_before), Ok(Vec::new()), "a list counts only once");
-    book.wait(3_600);
-    assert_eq!(approve(&mut book, &proposals, DAN), []);
+    let signed_before = approval(&ledger, &proposals, ANN);
+    ledger.approve(proposals[0], &[ANN]);
+    ledger.approve(proposals[1], &[BEN, CAT]);
+    ledger.execute(ledger.answer(proposals[2], ANN, Answer::Decline)).unwrap();
+    assert_eq!(approval(&ledger, &proposals, ANN), signed_before, "the text has changed");
+    assert_eq!(approve(&mut ledger, &proposals, ANN), [proposals[3]]);
+    assert_eq!(left_out_by(&ledger, proposals[1], ANN), Rule::ProposalNotOpen);
+    assert_eq!(left_out_by(&ledger, proposals[2], ANN), Rule::AlreadyAnswered);
+    assert_eq!(left_out_by(&ledger, proposals[4], ANN), Rule::MakerChecker);
+    assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a list counts only once");
+    ledger.wait(3_600);
+    assert_eq!(approve(&mut ledger, &proposals, DAN), []);
 }
 
 #[test]
 fn a_list_with_a_closed_proposal_must_be_signed_again() {
-    let mut book = exchange();
-    let proposals = request(&mut book, &[1_000, 2_000]);
-    let command = approval(&book, &proposals, ANN);
-    book.put(Command::CancelProposal { proposal: proposals[1], person: MAKER }).unwrap();
-    let refusal = book.put(command).unwrap_err();
+    let mut ledger = exchange();
+    let proposals = request(&mut ledger, &[1_000, 2_000]);
+    let command = approval(&ledger, &proposals, ANN);
+    ledger.execute(Command::CancelProposal { proposal: proposals[1], person: MAKER }).unwrap();
+    let refusal = ledger.execute(command).unwrap_err();
     assert_eq!(refusal.rule, Rule::ProposalNotOpen);
     assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");
-    assert_eq!(approve(&mut book, &proposals[..1], ANN), proposals[..1]);
+    assert_eq!(approve(&mut ledger, &proposals[..1], ANN), proposals[..1]);
 }
 
 #[test]
 fn bookings_of_a_list_must_fit_the_balance_together() {
-    let mut book = exchange();
+    let mut ledger = exchange();
     let sales = [sale("a", MONEY - 10), sale("b", 11), sale("c", 10)];
-    let proposals = sales.map(|booking| bookings::open(&mut book, &booking));
-    assert_eq!(approve(&mut book, &proposals, ANN), proposals);
-    assert_eq!(approve(&mut book, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::AccountOverdraw);
+    let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
+    assert_eq!(approve(&mut ledger, &proposals, ANN), proposals);
+    assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::AccountOverdraw);
 }
 
 #[test]
 fn bookings_of_a_list_must_fit_a_velocity_limit_together() {
-    let mut book = exchange();
-    bookings::limit(&mut book, strongroom_domain::policy::LimitPer::All, 100);
+    let mut ledger = exchange();
+    bookings::limit(&mut ledger, strongroom_domain::policy::LimitPer::All, 100);
     let sales = [sale("a", 90), sale("b", 11), sale("c", 10)];
-    let proposals = sales.map(|booking| bookings::open(&mut book, &booking));
-    approve(&mut book, &proposals, ANN);
-    assert_eq!(approve(&mut book, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::Policy);
+    let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
+    approve(&mut ledger, &proposals, ANN);
+    assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::Policy);
 }
 
 #[test]
 fn two_bookings_of_a_list_do_not_cover_one_shortfall() {
-    let mut book = exchange();
-    bookings::carry_out(&mut book, &sale("everything", MONEY));
+    let mut ledger = exchange();
+    bookings::carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
-    let proposals = ["a", "b"].map(|reference| bookings::open(&mut book, &back(reference)));
-    approve(&mut book, &proposals, ANN);
-    assert_eq!(approve(&mut book, &proposals, BEN), proposals[..1]);
-    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::BookingInvalid);
-    assert_eq!(approve(&mut book, &proposals[1..], BEN), proposals[1..]);
-    assert!(book.state.owing.is_empty());
+    let proposals = ["a", "b"].map(|reference| bookings::open(&mut ledger, &back(reference)));
+    approve(&mut ledger, &proposals, ANN);
+    assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::BookingInvalid);
+    assert_eq!(approve(&mut ledger, &proposals[1..], BEN), proposals[1..]);
+    assert!(ledger.state.owing.is_empty());
 }

@@ -3,10 +3,10 @@
 //! of the institution that the policy names.
 
 use crate::{
-    book::*,
     commands::*,
     governance::{proposal_id, propose},
     institution::{OLA, balance_difference},
+    ledger::*,
     names::*,
     policy::{self, enact},
 };
@@ -37,19 +37,19 @@ fn claim() -> AccountId {
     AccountId::of(CLIENT, usdc())
 }
 
-fn admitting() -> Book {
-    let mut book = Book::funded();
-    admit(&mut book, "board");
-    book
+fn admitting() -> TestLedger {
+    let mut ledger = TestLedger::funded();
+    admit(&mut ledger, "board");
+    ledger
 }
 
 /// A quorum admits the token, names who pays its fees, and lets two people of a group approve its
 /// payments.
-pub(crate) fn admit(book: &mut Book, group: &str) {
+pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     let account = GAS;
     let client = INSTITUTION;
-    book.put(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
-    enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
+    ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
+    enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(usdc(), token);
@@ -71,64 +71,64 @@ fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     (DepositId::of(ETH.network(), &seen.place), seen)
 }
 
-pub(crate) fn receive(book: &mut Book, n: u8, amount: u128) {
+pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {
     let (deposit, seen) = arrived(n, amount);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
-fn pay(book: &Book, n: u8, change: impl FnOnce(Intent) -> Intent) -> Command {
+fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Command {
     let usual = Intent { account: claim(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
     let intent = change(usual);
-    let expires_at = book.in_an_hour();
+    let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
 }
 
 /// A payment of 250 with a signed transaction.
-fn sent() -> Book {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
-    book.put(pay(&book, 1, |intent| intent)).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    assert_eq!(book.authorised(1, 1), Ok(()));
-    book.put(signed(1, 1)).unwrap();
-    book
+fn sent() -> TestLedger {
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
+    ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    ledger.execute(signed(1, 1)).unwrap();
+    ledger
 }
 
 /// What an account is owed, and how much of that is set aside.
-fn has(book: &Book, account: AccountId) -> (u128, u128) {
-    let claim = book.state.accounts[&account].claim().unwrap();
+fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
+    let claim = ledger.state.accounts[&account].claim().unwrap();
     (claim.total.units(), claim.pending().units())
 }
 
-fn wallet(book: &Book) -> Sums {
-    let balance = book.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
+fn wallet(ledger: &TestLedger) -> Sums {
+    let balance = ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
     let own = balance.at(AddressPath::OWN);
     own.assets.iter().map(|(asset, balance)| (*asset, balance.amount)).collect()
 }
 
 #[test]
 fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
-    receive(&mut book, 10, 1);
-    assert_eq!(has(&book, claim()), (1_001, 0));
-    assert_eq!(has(&book, ETH_ACCOUNT), (1_800_000, 0));
-    assert_eq!(wallet(&book)[&usdc()], Amount::new(1_001));
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
+    receive(&mut ledger, 10, 1);
+    assert_eq!(has(&ledger, claim()), (1_001, 0));
+    assert_eq!(has(&ledger, ETH_ACCOUNT), (1_800_000, 0));
+    assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
     let another = Command::OpenAccount { account, client, asset: usdc(), person: MAKER };
-    book.refused(another, Rule::AccountState);
+    ledger.refused(another, Rule::AccountState);
 }
 
 /// Otherwise a hostile server could credit a token's base units as wei.
 #[test]
 fn a_native_account_cannot_have_the_id_of_a_token_account() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let account = claim();
     let client = INSTITUTION;
-    book.refused(
+    ledger.refused(
         Command::OpenAccount { account, client, asset: ETH, person: MAKER },
         Rule::AccountState,
     );
@@ -137,123 +137,129 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
 #[test]
 fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
     let (deposit, seen) = arrived(9, 1_000);
-    Book::funded().refused(Command::SeeDeposit { deposit, seen }, Rule::TokenUnknown);
+    TestLedger::funded().refused(Command::SeeDeposit { deposit, seen }, Rule::TokenUnknown);
 }
 
 /// Each account pays in its own asset.
 #[test]
 fn a_token_and_its_fee_are_paid_by_two_accounts() {
-    let mut book = sent();
-    assert_eq!((has(&book, claim()), has(&book, ETH_ACCOUNT)), ((1_000, 250), (1_800_000, 1_000)));
-    book.put(confirm(1, 1, 250, None)).unwrap();
-    assert_eq!((has(&book, claim()), has(&book, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
+    let mut ledger = sent();
+    assert_eq!(
+        (has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)),
+        ((1_000, 250), (1_800_000, 1_000))
+    );
+    ledger.execute(confirm(1, 1, 250, None)).unwrap();
+    assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
     let left = Sums::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
-    assert_eq!(wallet(&book), left);
-    book.put(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
-    assert_eq!((has(&book, claim()), has(&book, ETH_ACCOUNT)), ((1_000, 250), (1_800_000, 400)));
+    assert_eq!(wallet(&ledger), left);
+    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
+    assert_eq!(
+        (has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)),
+        ((1_000, 250), (1_800_000, 400))
+    );
 }
 
 #[test]
 fn a_failed_payment_of_a_token_costs_only_its_fee() {
-    let mut book = sent();
-    book.put(fail_on_chain(1, 1)).unwrap();
-    assert_eq!((has(&book, claim()), has(&book, ETH_ACCOUNT)), ((1_000, 0), (1_799_700, 0)));
-    assert_eq!(wallet(&book)[&usdc()], Amount::new(1_000));
+    let mut ledger = sent();
+    ledger.execute(fail_on_chain(1, 1)).unwrap();
+    assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((1_000, 0), (1_799_700, 0)));
+    assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_000));
 }
 
 #[test]
 fn only_the_account_that_the_policy_names_pays_fees_for_others() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
-    book.put(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
     let with_fees_from = |fees_from| move |intent| Intent { fees_from, ..intent };
     for wrong in [account, claim()] {
-        book.refused(pay(&book, 1, with_fees_from(wrong)), Rule::FeesFrom);
+        ledger.refused(pay(&ledger, 1, with_fees_from(wrong)), Rule::FeesFrom);
     }
     // This account may, but it has nothing yet.
-    book.refused(pay(&book, 1, with_fees_from(GAS)), Rule::AccountOverdraw);
-    book.put(pay(&book, 1, with_fees_from(ETH_ACCOUNT))).unwrap();
-    let own = book.request(2, ETH_WALLET, 1_000);
+    ledger.refused(pay(&ledger, 1, with_fees_from(GAS)), Rule::AccountOverdraw);
+    ledger.execute(pay(&ledger, 1, with_fees_from(ETH_ACCOUNT))).unwrap();
+    let own = ledger.request(2, ETH_WALLET, 1_000);
     let Command::RequestTransfer { intent, proposal, maker, expires_at } = own else { panic!() };
     let intent = Intent { fees_from: GAS, ..intent };
     let other = Command::RequestTransfer { intent, proposal, maker, expires_at };
-    book.refused(other, Rule::FeesFrom);
+    ledger.refused(other, Rule::FeesFrom);
 }
 
 #[test]
 fn a_frozen_client_pays_no_fees_for_others() {
-    let mut book = Book::with_officers();
-    admit(&mut book, "treasury");
-    receive(&mut book, 9, 1_000);
+    let mut ledger = TestLedger::with_officers();
+    admit(&mut ledger, "treasury");
+    receive(&mut ledger, 9, 1_000);
     let by_gas = |intent| Intent { fees_from: GAS, ..intent };
-    book.refused(pay(&book, 1, by_gas), Rule::AccountOverdraw);
+    ledger.refused(pay(&ledger, 1, by_gas), Rule::AccountOverdraw);
     let scope = FreezeScope::Client(INSTITUTION);
     let reason = "a report of theft".to_owned();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
-    book.put(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
-    book.refused(pay(&book, 1, by_gas), Rule::Frozen);
-    book.put(pay(&book, 1, |intent| intent)).unwrap();
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger.refused(pay(&ledger, 1, by_gas), Rule::Frozen);
+    ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
 }
 
 /// Its amount can't include its fee either.
 #[test]
 fn a_token_is_not_paid_to_its_own_contract() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
     let to_contract = |intent| Intent { destination: address(&CONTRACT.to_lowercase()), ..intent };
-    book.refused(pay(&book, 1, to_contract), Rule::DestinationRejects);
+    ledger.refused(pay(&ledger, 1, to_contract), Rule::DestinationRejects);
     let includes = |intent| Intent { includes_fee: true, ..intent };
-    book.refused(pay(&book, 1, includes), Rule::AmountInvalid);
+    ledger.refused(pay(&ledger, 1, includes), Rule::AmountInvalid);
 }
 
 #[test]
 fn signers_refuse_a_token_that_was_closed_since() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
-    book.put(pay(&book, 1, |intent| intent)).unwrap();
-    book.approve(transfer_proposal(1), &[ANN, BEN]);
-    book.put(book.attempt(1, 1)).unwrap();
-    enact(&mut book, ProposalId(Uuid::from_u128(0x9b)), |policy| {
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
+    ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.execute(ledger.attempt(1, 1)).unwrap();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         policy.tokens.0.get_mut(&usdc()).unwrap().closed = true;
     });
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::SignerPolicy);
-    receive(&mut book, 10, 5);
-    assert_eq!(has(&book, claim()).0, 1_005, "what arrives is still the client's");
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerPolicy);
+    receive(&mut ledger, 10, 5);
+    assert_eq!(has(&ledger, claim()).0, 1_005, "what arrives is still the client's");
 }
 
 /// The wallet lacks it on the chain.
 #[test]
 fn a_token_is_not_credited_while_its_wallet_lacks_some() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
-    let ledger = Amount::new(1_000);
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
+    let recorded = Amount::new(1_000);
     let chain = Amount::new(990);
     let address = None;
     let block = block(9);
     let kind = DifferenceKind::Balance {
         wallet: ETH_WALLET,
         asset: usdc(),
-        ledger,
+        ledger: recorded,
         chain,
         address,
         block,
     };
     let difference = DifferenceFound { kind, owner: ANN, ..balance_difference(1, 15) };
-    book.put(Command::FindDifference(difference)).unwrap();
+    ledger.execute(Command::FindDifference(difference)).unwrap();
     let (deposit, seen) = arrived(10, 1_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    book.refused(credit, Rule::DifferenceState);
+    ledger.refused(credit, Rule::DifferenceState);
 }
 
 #[test]
 fn approvers_read_the_whole_contract_and_who_pays_the_network() {
-    let mut book = admitting();
-    receive(&mut book, 9, 1_000);
-    book.put(pay(&book, 1, |intent| intent)).unwrap();
-    let text = book.statement(transfer_proposal(1), ANN, Answer::Approve);
+    let mut ledger = admitting();
+    receive(&mut ledger, 9, 1_000);
+    ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
+    let text = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
     for part in [
         "PAY           0.000250 USDC (250 base units)\n".to_owned(),
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
@@ -267,7 +273,7 @@ fn approvers_read_the_whole_contract_and_who_pays_the_network() {
 
 #[test]
 fn approvers_of_a_policy_read_whose_account_pays_for_others() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let network = ETH.network();
     let account = ETH_ACCOUNT;
     let proposal = ProposalId(Uuid::from_u128(0x9a));
@@ -276,18 +282,18 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
         let per_day = Amount::new(10_000);
         policy.upkeep.insert(network, Upkeep { account, cap, per_day, node: None });
     };
-    book.put(policy::propose(&book, proposal, change)).unwrap();
-    let text = book.statement(proposal, ANN, Answer::Approve);
+    ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
+    let text = ledger.statement(proposal, ANN, Answer::Approve);
     let pays = format!("account {account} of client {CLIENT} can pay the fees of every client's");
     assert!(text.contains(&pays), "{text}");
 }
 
 #[test]
 fn approvers_of_a_higher_fee_cap_read_the_token_and_the_payer() {
-    let mut book = sent();
+    let mut ledger = sent();
     let raise = RaiseFeeCap { transfer: transfer(1), fee_cap: Amount::new(2_000) }.into();
-    book.put(propose(&book, 1, raise)).unwrap();
-    let text = book.statement(proposal_id(1), ANN, Answer::Approve);
+    ledger.execute(propose(&ledger, 1, raise)).unwrap();
+    let text = ledger.statement(proposal_id(1), ANN, Answer::Approve);
     for part in [
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
         format!("Fee from:     account {ETH_ACCOUNT} of client {CLIENT}\n"),
@@ -298,11 +304,11 @@ fn approvers_of_a_higher_fee_cap_read_the_token_and_the_payer() {
 
 #[test]
 fn a_wallet_holds_what_is_owed_in_each_asset() {
-    let mut book = sent();
-    book.put(confirm(1, 1, 250, None)).unwrap();
-    let owed = has(&book, claim()).0 + has(&book, ETH_ACCOUNT).0;
+    let mut ledger = sent();
+    ledger.execute(confirm(1, 1, 250, None)).unwrap();
+    let owed = has(&ledger, claim()).0 + has(&ledger, ETH_ACCOUNT).0;
     assert_eq!(
-        book.debit_balance(LedgerAccount::Custody(ETH_WALLET)),
+        ledger.debit_balance(LedgerAccount::Custody(ETH_WALLET)),
         i128::try_from(owed).unwrap()
     );
 }

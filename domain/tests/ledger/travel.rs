@@ -2,7 +2,6 @@
 //! client doesn't get.
 
 use crate::{
-    book::*,
     bookings,
     clearances::{
         ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
@@ -12,6 +11,7 @@ use crate::{
     golden::same_text,
     governance::proposal_id,
     institution::OLA,
+    ledger::*,
     names::*,
 };
 use strongroom_domain::{
@@ -29,7 +29,7 @@ const DAY_S: u64 = 86_400;
 /// On the allowlist.
 const SENDER: &str = "rltc1qexchange";
 
-fn other_institution(book: &Book) -> Counterparty {
+fn other_institution(ledger: &TestLedger) -> Counterparty {
     Counterparty {
         lei: label("529900T8BM49AURSDO55"),
         name: label("Example Bank AG"),
@@ -37,41 +37,41 @@ fn other_institution(book: &Book) -> Counterparty {
         host: label("travel.bank.example"),
         tls_key: Digest([7; 32]),
         form: Ivms101Version::Of2020,
-        review_by: book.now.plus_seconds(365 * DAY_S),
+        review_by: ledger.now.plus_seconds(365 * DAY_S),
     }
 }
 
-fn withhold(book: &Book, n: u128, deposit: DepositId, to: &str) -> Command {
+fn withhold(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> Command {
     let ending = WithheldOutcome::Returned;
     let to = address(to);
     let record = Digest([6; 32]);
-    ask_by_compliance(book, n, Withhold { deposit, ending, to, record }.into())
+    ask_by_compliance(ledger, n, Withhold { deposit, ending, to, record }.into())
 }
 
 /// A deposit that went back to its sender's institution, which was admitted.
-fn returned() -> (Book, DepositId) {
-    let mut book = book_with_travel_rule();
-    let counterparty = Subject::AdmitCounterparty(other_institution(&book));
-    book.put(ask_by_compliance(&book, 1, counterparty)).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
+fn returned() -> (TestLedger, DepositId) {
+    let mut ledger = book_with_travel_rule();
+    let counterparty = Subject::AdmitCounterparty(other_institution(&ledger));
+    ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.refused(withhold(&book, 2, deposit, SENDER), Rule::DepositState);
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    book.put(withhold(&book, 2, deposit, SENDER)).unwrap();
-    book.approve(proposal_id(2), &[ANN, BEN]);
-    (book, deposit)
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.refused(withhold(&ledger, 2, deposit, SENDER), Rule::DepositState);
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
+    ledger.approve(proposal_id(2), &[ANN, BEN]);
+    (ledger, deposit)
 }
 
 /// A log with every event of this file.
-pub(crate) fn everything() -> Book {
+pub(crate) fn everything() -> TestLedger {
     returned().0
 }
 
 /// A payment out of the deposit's own account.
-fn pay(book: &Book, deposit: DepositId, to: Address) -> Command {
+fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
     let Command::RequestTransfer { intent, proposal, maker, expires_at } =
-        book.request(1, LTC_WALLET, 1_000)
+        ledger.request(1, LTC_WALLET, 1_000)
     else {
         unreachable!()
     };
@@ -83,108 +83,108 @@ fn pay(book: &Book, deposit: DepositId, to: Address) -> Command {
 
 #[test]
 fn a_withheld_deposit_can_only_go_where_officers_said() {
-    let (mut book, deposit) = returned();
-    let held = book.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
+    let (mut ledger, deposit) = returned();
+    let held = ledger.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
-    book.refused(pay(&book, deposit, address("rltc1qthief")), Rule::AccountRestricted);
+    ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), Rule::AccountRestricted);
     // The sender's institution has confirmed another address since.
-    book.put(withhold(&book, 3, deposit, "rltc1qthief")).unwrap();
-    book.approve(proposal_id(3), &[ANN, BEN]);
-    book.refused(pay(&book, deposit, address(SENDER)), Rule::AccountRestricted);
-    book.put(withhold(&book, 4, deposit, SENDER)).unwrap();
-    book.approve(proposal_id(4), &[ANN, BEN]);
-    book.put(pay(&book, deposit, address(SENDER))).unwrap();
+    ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
+    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    ledger.refused(pay(&ledger, deposit, address(SENDER)), Rule::AccountRestricted);
+    ledger.execute(withhold(&ledger, 4, deposit, SENDER)).unwrap();
+    ledger.approve(proposal_id(4), &[ANN, BEN]);
+    ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
 }
 
 #[test]
 fn a_withheld_deposit_takes_no_part_in_bookings() {
-    let (mut book, deposit) = returned();
-    bookings::allow(&mut book, "treasury");
+    let (mut ledger, deposit) = returned();
+    bookings::allow(&mut ledger, "treasury");
     let withheld = AccountId::withheld(deposit);
     for (from, to) in [(withheld, LTC_ACCOUNT), (LTC_ACCOUNT, withheld)] {
         let booking = bookings::between("trades", from, to, 1_000);
-        bookings::refused(&mut book, &booking, Rule::AccountRestricted);
+        bookings::refused(&mut ledger, &booking, Rule::AccountRestricted);
     }
 }
 
 /// Officers redirect it by naming another address.
 #[test]
 fn a_payment_of_a_withheld_deposit_ends_if_it_is_redirected() {
-    let (mut book, deposit) = returned();
-    book.put(pay(&book, deposit, address(SENDER))).unwrap();
+    let (mut ledger, deposit) = returned();
+    ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
     let refuse = Command::RefuseTransfer { transfer: transfer(1) };
-    book.refused(refuse.clone(), Rule::TransferState);
-    book.put(withhold(&book, 3, deposit, "rltc1qthief")).unwrap();
-    book.approve(proposal_id(3), &[ANN, BEN]);
-    book.put(refuse).unwrap();
-    assert_eq!(book.state.transfers[&transfer(1)].name(), "refused");
+    ledger.refused(refuse.clone(), Rule::TransferState);
+    ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
+    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    ledger.execute(refuse).unwrap();
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
 }
 
 /// The sender's institution can name another address after weeks. By then the log's readers have forgotten the sender,
 /// who could be listed.
 #[test]
 fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
-    let (mut book, first) = returned();
+    let (mut ledger, first) = returned();
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
-    book.put(withhold(&book, 3, deposit, SENDER)).unwrap();
-    book.approve(proposal_id(3), &[ANN, BEN]);
-    assert_eq!(book.state.deposits[&first], Deposit::Settled);
-    book.put(withhold(&book, 4, first, "rltc1qother")).unwrap();
-    book.approve(proposal_id(4), &[ANN, BEN]);
-    book.refused(pay(&book, first, address("rltc1qother")), Rule::AccountRestricted);
-    book.approve(proposal_id(4), &[CAT]);
-    book.refused(pay(&book, first, address(SENDER)), Rule::AccountRestricted);
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
+    ledger.execute(withhold(&ledger, 3, deposit, SENDER)).unwrap();
+    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
+    ledger.execute(withhold(&ledger, 4, first, "rltc1qother")).unwrap();
+    ledger.approve(proposal_id(4), &[ANN, BEN]);
+    ledger.refused(pay(&ledger, first, address("rltc1qother")), Rule::AccountRestricted);
+    ledger.approve(proposal_id(4), &[CAT]);
+    ledger.refused(pay(&ledger, first, address(SENDER)), Rule::AccountRestricted);
 }
 
 #[test]
 fn a_withheld_deposit_is_taken_back_by_a_reorganisation() {
-    let (mut book, deposit) = returned();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    let held = book.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
+    let (mut ledger, deposit) = returned();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    let held = ledger.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
     assert!(held.total.is_zero());
 }
 
 #[test]
 fn a_held_deposit_cannot_return_in_another_asset() {
-    let mut book = book_with_travel_rule();
-    crate::tokens::admit(&mut book, "treasury");
+    let mut ledger = book_with_travel_rule();
+    crate::tokens::admit(&mut ledger, "treasury");
     let (deposit, native) = seen(ETH_WALLET, 9, 5_000);
     let asset = crate::tokens::usdc();
     let account = AccountId::of(CLIENT, asset);
     let token = strongroom_domain::deposit::DepositSeen { account, asset, ..native.clone() };
-    let ask_to_hold = |book: &mut Book, n, seen| {
-        book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-        book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-        book.put(withhold(book, n, deposit, "0xExchange")).unwrap();
-        book.approve(proposal_id(n), &[ANN]);
-        book.put(book.answer(proposal_id(n), BEN, Answer::Approve))
+    let ask_to_hold = |ledger: &mut TestLedger, n, seen| {
+        ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        ledger.execute(withhold(ledger, n, deposit, "0xExchange")).unwrap();
+        ledger.approve(proposal_id(n), &[ANN]);
+        ledger.execute(ledger.answer(proposal_id(n), BEN, Answer::Approve))
     };
-    ask_to_hold(&mut book, 2, native).unwrap();
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    assert_eq!(ask_to_hold(&mut book, 3, token).unwrap_err().rule, Rule::DepositState);
+    ask_to_hold(&mut ledger, 2, native).unwrap();
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().rule, Rule::DepositState);
 }
 
 #[test]
 fn officers_read_who_gets_names_and_where_a_deposit_goes() {
-    let mut book = book_with_travel_rule();
-    let counterparty = Subject::AdmitCounterparty(other_institution(&book));
-    book.put(ask_by_compliance(&book, 1, counterparty)).unwrap();
-    let text = book.statement(proposal_id(1), BEN, Answer::Approve);
+    let mut ledger = book_with_travel_rule();
+    let counterparty = Subject::AdmitCounterparty(other_institution(&ledger));
+    ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
+    let text = ledger.statement(proposal_id(1), BEN, Answer::Approve);
     same_text("approve-admit-counterparty.v1.txt", &text);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    book.put(withhold(&book, 2, deposit, SENDER)).unwrap();
-    let text = book.statement(proposal_id(2), BEN, Answer::Approve);
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
+    let text = ledger.statement(proposal_id(2), BEN, Answer::Approve);
     same_text("approve-withhold.v1.txt", &text);
 }
 
 #[test]
 fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
-    let (book, _) = returned();
-    let right = other_institution(&book);
+    let (ledger, _) = returned();
+    let right = other_institution(&ledger);
     let other = Counterparty { lei: label("506700T7Z685VUOZL877"), ..right.clone() };
     for wrong in [
         Counterparty { lei: label("529900T8BM49AURSDO56"), ..right.clone() },
@@ -194,26 +194,26 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
         Counterparty { tls_key: Digest([8; 32]), ..other },
     ] {
         let subject = Subject::AdmitCounterparty(wrong);
-        book.clone().refused(ask_by_compliance(&book, 5, subject), Rule::CounterpartyInvalid);
+        ledger.clone().refused(ask_by_compliance(&ledger, 5, subject), Rule::CounterpartyInvalid);
     }
-    let counterparties = &book.state.counterparties;
-    assert_eq!(counterparties.of_key(&right.tls_key, book.now), Some(&right));
+    let counterparties = &ledger.state.counterparties;
+    assert_eq!(counterparties.of_key(&right.tls_key, ledger.now), Some(&right));
     assert_eq!(counterparties.at_host(&right.host, right.review_by), None, "its review is overdue");
 }
 
-fn own(book: &Book, proof: Option<Proof>) -> Command {
+fn own(ledger: &TestLedger, proof: Option<Proof>) -> Command {
     let network = LTC.network();
     let address = address(SENDER);
     let about = About::Address { network, address, client: CLIENT };
-    let answered = signed_by_server(book, book.now, about, Verdict::Clear);
+    let answered = signed_by_server(ledger, ledger.now, about, Verdict::Clear);
     let answered = Answered { check: Check::Ownership, proof, ..answered };
-    Command::AnswerCheck(sign_answer(book, answered))
+    Command::AnswerCheck(sign_answer(ledger, answered))
 }
 
 #[test]
 fn an_address_is_a_clients_own_only_with_a_recent_proof() {
-    let mut book = book_with_compliance_server();
-    let mut policy = standing_policy(&book);
+    let mut ledger = book_with_compliance_server();
+    let mut policy = standing_policy(&ledger);
     policy.version += 1;
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: [].into(), max_age_s: DAY_S, names_at: 92 },
@@ -229,14 +229,14 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
         }),
         sample: None,
     });
-    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    let at = book.now;
+    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    let at = ledger.now;
     let proof =
         || Some(Proof::Message { at, nonce: Uuid::from_u128(1), signature: "H3…".to_owned() });
-    book.refused(own(&book, None), Rule::ClearanceInvalid);
-    book.put(own(&book, proof())).unwrap();
-    book.wait(2 * DAY_S);
-    book.refused(own(&book, proof()), Rule::ClearanceInvalid);
+    ledger.refused(own(&ledger, None), Rule::ClearanceInvalid);
+    ledger.execute(own(&ledger, proof())).unwrap();
+    ledger.wait(2 * DAY_S);
+    ledger.refused(own(&ledger, proof()), Rule::ClearanceInvalid);
     let text = statement::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);
 }

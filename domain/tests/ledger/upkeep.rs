@@ -3,9 +3,9 @@
 //! fee. So the institution's gas account first sends some there.
 
 use crate::{
-    book::*,
     commands::*,
     forgetting::forget,
+    ledger::*,
     names::*,
     observers::{FIRST, SECOND, agree, with_observers},
     policy::enact,
@@ -39,51 +39,58 @@ fn clients() -> Address {
 
 /// A wallet whose own address belongs to the gas account, which has 100 000 there, and an address
 /// of a client. A move may cost 1 000, and all moves of a day 2 000.
-fn ready() -> Book {
-    let mut book = Book::with_wallets();
+fn ready() -> TestLedger {
+    let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
-    book.make_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
+    ledger.make_key(CeremonyPlan { key: KEY, protocol, ..frost_plan() }, 0xe2);
     let network = Network::ETHEREUM_DEV;
     let tier = Tier::Hot;
-    book.put(Command::CreateWallet { wallet: WALLET, network, key: KEY, tier, person: MAKER })
+    ledger
+        .execute(Command::CreateWallet { wallet: WALLET, network, key: KEY, tier, person: MAKER })
         .unwrap();
-    tokens::admit(&mut book, "board");
+    tokens::admit(&mut ledger, "board");
     for (address, path, account) in
         [(own(), AddressPath::OWN, tokens::GAS), (clients(), CLIENT_AT, ETH_ACCOUNT)]
     {
         let derived = AddressDerived { address, path, account: Some(account) };
-        book.put(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
+        ledger.execute(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
     }
-    receive(&mut book, 1, tokens::GAS, ETH, 100_000);
-    book
+    receive(&mut ledger, 1, tokens::GAS, ETH, 100_000);
+    ledger
 }
 
-fn receive(book: &mut Book, n: u8, account: AccountId, asset: Asset, amount: u128) -> DepositId {
+fn receive(
+    ledger: &mut TestLedger,
+    n: u8,
+    account: AccountId,
+    asset: Asset,
+    amount: u128,
+) -> DepositId {
     let address = if account == tokens::GAS { own() } else { clients() };
     let (deposit, usual) = seen(ETH_WALLET, n, amount);
     let seen = DepositSeen { wallet: WALLET, address, account, asset, ..usual };
-    book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     deposit
 }
 
 /// A deposit of native coins at the client's address.
-fn coins(book: &mut Book, n: u8, amount: u128) -> DepositId {
-    receive(book, n, ETH_ACCOUNT, ETH, amount)
+fn coins(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
+    receive(ledger, n, ETH_ACCOUNT, ETH, amount)
 }
 
 /// A deposit of tokens at the client's address.
-fn usdc(book: &mut Book, n: u8, amount: u128) -> DepositId {
+fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
     let account = AccountId::of(CLIENT, tokens::usdc());
-    receive(book, n, account, tokens::usdc(), amount)
+    receive(ledger, n, account, tokens::usdc(), amount)
 }
 
-fn at(book: &Book, address: AddressPath) -> &ChainAccount {
-    book.state.wallets[&WALLET].holding().unwrap().funds.balance().unwrap().at(address)
+fn at(ledger: &TestLedger, address: AddressPath) -> &ChainAccount {
+    ledger.state.wallets[&WALLET].holding().unwrap().funds.balance().unwrap().at(address)
 }
 
-fn total(book: &Book, account: AccountId) -> u128 {
-    book.state.accounts[&account].claim().unwrap().total.units()
+fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+    ledger.state.accounts[&account].claim().unwrap().total.units()
 }
 
 fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) -> MoveRequested {
@@ -117,25 +124,25 @@ fn gas(transfer: TransferId, amount: u128, fee_cap: u128) -> MoveRequested {
 }
 
 /// Carries out a move, whose transaction gets the number `n`. The network takes 500.
-fn carry_out(book: &mut Book, n: u8, requested: MoveRequested) {
+fn carry_out(ledger: &mut TestLedger, n: u8, requested: MoveRequested) {
     let transfer = requested.intent.transfer;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
-    sign_and_broadcast(book, n, requested);
-    book.put(confirmed(transfer, n, paid)).unwrap();
+    sign_and_broadcast(ledger, n, requested);
+    ledger.execute(confirmed(transfer, n, paid)).unwrap();
 }
 
-fn sign_and_broadcast(book: &mut Book, n: u8, requested: MoveRequested) {
+fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: MoveRequested) {
     let transfer = requested.intent.transfer;
     let from = requested.internal.from;
-    book.put(Command::RequestMove(requested)).unwrap();
+    ledger.execute(Command::RequestMove(requested)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
-    let spends = Spends::AccountNonce(at(book, from).lowest_nonce());
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book.audited.authorised(transfer, 1, book.now).unwrap();
+    let spends = Spends::AccountNonce(at(ledger, from).lowest_nonce());
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.audited.authorised(transfer, 1, ledger.now).unwrap();
     let Command::RecordSigned { signed, .. } = signed(n, 1) else { unreachable!() };
-    book.put(Command::RecordSigned { transfer, signed }).unwrap();
-    book.put(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
+    ledger.execute(Command::RecordSigned { transfer, signed }).unwrap();
+    ledger.execute(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
 }
 
 fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
@@ -149,144 +156,149 @@ fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
 
 #[test]
 fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
-    let mut book = ready();
-    coins(&mut book, 2, 50_000);
-    assert_eq!(total(&book, ETH_ACCOUNT), 50_000);
-    let free = |book: &Book| book.state.wallets[&WALLET].holding().unwrap().funds.free(ETH).units();
-    assert_eq!(free(&book), 100_000);
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 50_000);
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 50_000);
+    let free = |ledger: &TestLedger| {
+        ledger.state.wallets[&WALLET].holding().unwrap().funds.free(ETH).units()
+    };
+    assert_eq!(free(&ledger), 100_000);
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut book, 1, collected);
-    assert_eq!(free(&book), 149_500);
-    assert!(at(&book, CLIENT_AT).of(ETH).amount.is_zero());
+    carry_out(&mut ledger, 1, collected);
+    assert_eq!(free(&ledger), 149_500);
+    assert!(at(&ledger, CLIENT_AT).of(ETH).amount.is_zero());
     // Only the gas account pays, and the books balance without an entry for the move.
-    assert_eq!((total(&book, ETH_ACCOUNT), total(&book, tokens::GAS)), (50_000, 99_500));
+    assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
 
 /// It then leaves its address.
 #[test]
 fn a_token_gets_gas_once_for_each_deposit() {
-    let mut book = ready();
-    let deposit = usdc(&mut book, 2, 1_000);
-    let first = gas(TransferId::for_gas(deposit, book.now), 500, 500);
+    let mut ledger = ready();
+    let deposit = usdc(&mut ledger, 2, 1_000);
+    let first = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);
     for wrong in [
         gas(transfer(1), 500, 500),
-        gas(TransferId::for_gas(deposit, book.now), 501, 500),
+        gas(TransferId::for_gas(deposit, ledger.now), 501, 500),
         MoveRequested {
             intent: Intent { includes_fee: true, ..first.intent.clone() },
             ..first.clone()
         },
     ] {
-        book.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
     }
-    carry_out(&mut book, 1, first.clone());
-    assert_eq!(at(&book, CLIENT_AT).of(ETH).free(), Amount::new(500));
-    book.refused(Command::RequestMove(first), Rule::InternalMove);
+    carry_out(&mut ledger, 1, first.clone());
+    assert_eq!(at(&ledger, CLIENT_AT).of(ETH).free(), Amount::new(500));
+    ledger.refused(Command::RequestMove(first), Rule::InternalMove);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
-    carry_out(&mut book, 2, usdc_there);
-    assert_eq!(at(&book, AddressPath::OWN).of(tokens::usdc()).free(), Amount::new(1_000));
-    assert!(at(&book, CLIENT_AT).of(ETH).amount.is_zero());
-    assert_eq!(total(&book, tokens::GAS), 99_000);
+    carry_out(&mut ledger, 2, usdc_there);
+    assert_eq!(at(&ledger, AddressPath::OWN).of(tokens::usdc()).free(), Amount::new(1_000));
+    assert!(at(&ledger, CLIENT_AT).of(ETH).amount.is_zero());
+    assert_eq!(total(&ledger, tokens::GAS), 99_000);
     // The next deposit gets its own gas, on the next day, because today's budget is used up.
-    book.wait(86_400);
-    let next = usdc(&mut book, 3, 100);
-    book.put(Command::RequestMove(gas(TransferId::for_gas(next, book.now), 500, 500))).unwrap();
+    ledger.wait(86_400);
+    let next = usdc(&mut ledger, 3, 100);
+    ledger
+        .execute(Command::RequestMove(gas(TransferId::for_gas(next, ledger.now), 500, 500)))
+        .unwrap();
 }
 
 /// Otherwise the client would be credited with the institution's coins.
 #[test]
 fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
-    let mut book = ready();
-    let token = usdc(&mut book, 2, 1_000);
-    let requested = gas(TransferId::for_gas(token, book.now), 500, 500);
+    let mut ledger = ready();
+    let token = usdc(&mut ledger, 2, 1_000);
+    let requested = gas(TransferId::for_gas(token, ledger.now), 500, 500);
     let transfer = requested.intent.transfer;
-    carry_out(&mut book, 1, requested);
-    book.put(Command::SettleTransfer { transfer }).unwrap();
+    carry_out(&mut ledger, 1, requested);
+    ledger.execute(Command::SettleTransfer { transfer }).unwrap();
     let place = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
     let deposit = DepositId::of(ETH.network(), &place);
     let seen =
         DepositSeen { wallet: WALLET, address: clients(), account: ETH_ACCOUNT, place, ..usual };
     let see = Command::SeeDeposit { deposit, seen };
-    book.refused(see.clone(), Rule::InternalMove);
-    forget(&mut book);
-    book.refused(see.clone(), Rule::InternalMove);
-    coins(&mut book, 3, 50_000);
-    assert!(book.state.moved.is_empty());
-    book.refused(see, Rule::DepositState);
+    ledger.refused(see.clone(), Rule::InternalMove);
+    forget(&mut ledger);
+    ledger.refused(see.clone(), Rule::InternalMove);
+    coins(&mut ledger, 3, 50_000);
+    assert!(ledger.state.moved.is_empty());
+    ledger.refused(see, Rule::DepositState);
 }
 
 /// Otherwise a server that invents deposits could scatter the wallet's coins over clients' addresses.
 #[test]
 fn gas_for_clients_addresses_counts_towards_the_days_budget() {
-    let mut book = ready();
+    let mut ledger = ready();
     for n in 2..=3 {
-        let deposit = usdc(&mut book, n, 1_000);
-        book.put(Command::RequestMove(gas(TransferId::for_gas(deposit, book.now), 500, 500)))
+        let deposit = usdc(&mut ledger, n, 1_000);
+        ledger
+            .execute(Command::RequestMove(gas(TransferId::for_gas(deposit, ledger.now), 500, 500)))
             .unwrap();
     }
-    let deposit = usdc(&mut book, 4, 1_000);
-    let third = gas(TransferId::for_gas(deposit, book.now), 500, 500);
-    book.refused(Command::RequestMove(third), Rule::Budget);
+    let deposit = usdc(&mut ledger, 4, 1_000);
+    let third = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);
+    ledger.refused(Command::RequestMove(third), Rule::Budget);
 }
 
 #[test]
 fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
-    let mut book = ready();
-    let deposit = usdc(&mut book, 2, 99);
-    coins(&mut book, 3, 20_999);
+    let mut ledger = ready();
+    let deposit = usdc(&mut ledger, 2, 99);
+    coins(&mut ledger, 3, 20_999);
     for worthless in [
-        gas(TransferId::for_gas(deposit, book.now), 500, 500),
+        gas(TransferId::for_gas(deposit, ledger.now), 500, 500),
         requested(transfer(1), tokens::usdc(), 99, 500),
         requested(transfer(1), ETH, 20_999, 1_000),
     ] {
-        book.refused(Command::RequestMove(worthless), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(worthless), Rule::InternalMove);
     }
 }
 
 #[test]
 fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
-    let mut book = ready();
-    coins(&mut book, 2, 90_000);
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 90_000);
     let collect = |n, fee_cap| Command::RequestMove(requested(transfer(n), ETH, 30_000, fee_cap));
-    book.refused(collect(1, 1_001), Rule::InternalMove);
+    ledger.refused(collect(1, 1_001), Rule::InternalMove);
     for n in 1..=2 {
-        book.put(collect(n, 1_000)).unwrap();
+        ledger.execute(collect(n, 1_000)).unwrap();
     }
-    book.refused(collect(3, 1), Rule::Budget);
-    book.wait(86_400);
-    book.refused(collect(3, 1), Rule::Budget);
-    book.put(fail(1)).unwrap();
-    book.put(collect(3, 1_000)).unwrap();
+    ledger.refused(collect(3, 1), Rule::Budget);
+    ledger.wait(86_400);
+    ledger.refused(collect(3, 1), Rule::Budget);
+    ledger.execute(fail(1)).unwrap();
+    ledger.execute(collect(3, 1_000)).unwrap();
 }
 
 /// The program that invents attacks found this one.
 #[test]
 fn a_false_reorganisation_does_not_renew_the_budget() {
-    let mut book = ready();
-    coins(&mut book, 2, 90_000);
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
     // Each is authorised to cost 500, so three fit into the day's 2 000.
     for n in 1..=3 {
-        carry_out(&mut book, n, collect(n));
+        carry_out(&mut ledger, n, collect(n));
     }
-    book.put(Command::ReorganiseTransfer { transfer: transfer(3) }).unwrap();
-    crate::stuck::propose_and_approve(&mut book, 9, crate::stuck::abandon(3));
+    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(3) }).unwrap();
+    crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::abandon(3));
     let signers = vec![signer(1), signer(3)];
     let attempt =
         AttemptAuthorised { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
     let cancel = Command::AuthoriseReturn { transfer: transfer(3), returned };
-    book.refused(cancel.clone(), Rule::Budget);
-    book.wait(86_400);
-    book.put(cancel).unwrap();
+    ledger.refused(cancel.clone(), Rule::Budget);
+    ledger.wait(86_400);
+    ledger.execute(cancel).unwrap();
     // The cancellation counts on its own day.
-    assert_eq!(book.state.upkeep[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
+    assert_eq!(ledger.state.upkeep[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
 }
 
 #[test]
 fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
-    let mut book = ready();
-    coins(&mut book, 2, 50_000);
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 50_000);
     let right = requested(transfer(1), ETH, 50_000, 1_000);
     let intent = |change: &dyn Fn(&mut Intent)| {
         let mut other = right.clone();
@@ -310,82 +322,82 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         internal(&|internal| internal.to = ETH_WALLET),
         internal(&|internal| internal.rotation = Some(transfer_proposal(1))),
     ] {
-        book.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
     }
-    book.put(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestMove(right)).unwrap();
 }
 
 #[test]
 fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
-    let mut book = ready();
-    coins(&mut book, 2, 50_000);
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 50_000);
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    book.put(Command::RequestMove(collected)).unwrap();
+    ledger.execute(Command::RequestMove(collected)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(0);
-    book.put(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
-    book.authorised(1, 1).unwrap();
-    enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
+    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
+    ledger.authorised(1, 1).unwrap();
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         policy.upkeep.get_mut(&ETH.network()).unwrap().cap = Amount::new(999);
     });
-    assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
 }
 
 /// The chain loses the deposit and then the move, and confirms both again.
 #[test]
 fn a_deposit_and_its_move_can_both_be_reorganised() {
-    let mut book = ready();
-    let deposit = coins(&mut book, 2, 50_000);
+    let mut ledger = ready();
+    let deposit = coins(&mut ledger, 2, 50_000);
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut book, 1, collected);
-    let balances = |book: &Book| {
-        let [own, clients] = [AddressPath::OWN, CLIENT_AT].map(|path| at(book, path).of(ETH));
+    carry_out(&mut ledger, 1, collected);
+    let balances = |ledger: &TestLedger| {
+        let [own, clients] = [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).of(ETH));
         (own.amount.units(), clients.amount.units(), clients.missing.units())
     };
-    let before = (balances(&book), total(&book, ETH_ACCOUNT));
-    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
-    assert_eq!((balances(&book), total(&book, ETH_ACCOUNT)), ((149_500, 0, 50_000), 0));
-    book.put(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
-    assert_eq!(balances(&book), (100_000, 0, 0));
-    coins(&mut book, 2, 50_000);
-    book.put(confirmed(transfer(1), 1, Amount::new(49_500))).unwrap();
-    assert_eq!((balances(&book), total(&book, ETH_ACCOUNT)), before);
+    let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
+    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    assert_eq!((balances(&ledger), total(&ledger, ETH_ACCOUNT)), ((149_500, 0, 50_000), 0));
+    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
+    assert_eq!(balances(&ledger), (100_000, 0, 0));
+    coins(&mut ledger, 2, 50_000);
+    ledger.execute(confirmed(transfer(1), 1, Amount::new(49_500))).unwrap();
+    assert_eq!((balances(&ledger), total(&ledger, ETH_ACCOUNT)), before);
 }
 
 #[test]
 fn small_utxos_are_joined_into_one_change_output() {
-    let mut book = Book::funded();
+    let mut ledger = TestLedger::funded();
     let change = address("rltc1qchange");
     let amount = Amount::new(1_800_000);
     let account = LTC_ACCOUNT;
     let network = Network::LITECOIN_REGTEST;
-    let free = |book: &Book| {
-        let holding = book.state.wallets[&LTC_WALLET].holding().unwrap();
+    let free = |ledger: &TestLedger| {
+        let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
         (*holding.funds.coins().unwrap().free).clone()
     };
-    let coins: Vec<_> = free(&book).into_keys().collect();
+    let coins: Vec<_> = free(&ledger).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { includes_fee: true, destination: change, ..intent };
     let internal =
         Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
     let joined = MoveRequested { intent, internal };
-    book.refused(Command::RequestMove(joined.clone()), Rule::InternalMove);
-    enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
+    ledger.refused(Command::RequestMove(joined.clone()), Rule::InternalMove);
+    enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let cap = Amount::new(1_000);
         let per_day = Amount::new(2_000);
         policy.upkeep.insert(network, Upkeep { account, cap, per_day, node: None });
     });
     let mut to_client = joined.clone();
     to_client.intent.destination = ltc_address();
-    book.refused(Command::RequestMove(to_client), Rule::InternalMove);
-    book.put(Command::RequestMove(joined)).unwrap();
-    let spends = Spends::Utxos(free(&book).into_keys().collect());
+    ledger.refused(Command::RequestMove(to_client), Rule::InternalMove);
+    ledger.execute(Command::RequestMove(joined)).unwrap();
+    let spends = Spends::Utxos(free(&ledger).into_keys().collect());
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book.authorised(1, 1).unwrap();
-    book.put(signed(1, 1)).unwrap();
+    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.authorised(1, 1).unwrap();
+    ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { confirmed, change, .. } =
         confirm(1, 1, 1_799_500, Some(1_799_500))
     else {
@@ -395,22 +407,22 @@ fn small_utxos_are_joined_into_one_change_output() {
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
     // A reorganisation undoes it, and then it confirms again.
     for step in [confirm.clone(), Command::ReorganiseTransfer { transfer }, confirm] {
-        book.put(step).unwrap();
+        ledger.execute(step).unwrap();
     }
-    let left: Vec<_> = free(&book).into_values().collect();
+    let left: Vec<_> = free(&ledger).into_values().collect();
     assert_eq!((left.len(), left[0].amount.units()), (1, 1_799_500));
     assert_eq!(left[0].path.branch, Branch::Change);
-    assert_eq!(total(&book, LTC_ACCOUNT), 1_799_500);
+    assert_eq!(total(&ledger, LTC_ACCOUNT), 1_799_500);
 }
 
 /// If it succeeded after all, its destination has a real surplus, which observers would attest and a quorum credit.
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
-    let mut book = ready();
-    coins(&mut book, 2, 50_000);
-    let mut book = with_observers(book);
-    sign_and_broadcast(&mut book, 1, requested(transfer(1), ETH, 50_000, 1_000));
-    book.refused(fail_on_chain(1, 1), Rule::ObserversMissing);
-    agree(&mut book, ChainFact::Unpaid { transfer: transfer(1), attempt: 1 }, &[FIRST, SECOND]);
-    book.put(fail_on_chain(1, 1)).unwrap();
+    let mut ledger = ready();
+    coins(&mut ledger, 2, 50_000);
+    let mut ledger = with_observers(ledger);
+    sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
+    ledger.refused(fail_on_chain(1, 1), Rule::ObserversMissing);
+    agree(&mut ledger, ChainFact::Unpaid { transfer: transfer(1), attempt: 1 }, &[FIRST, SECOND]);
+    ledger.execute(fail_on_chain(1, 1)).unwrap();
 }

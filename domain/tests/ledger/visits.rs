@@ -4,9 +4,9 @@
 //! has opened it.
 
 use crate::{
-    book::*,
     governance::{proposal_id, propose},
     institution::OLA,
+    ledger::*,
     names::*,
     tiers::{WALLET, institution, wallet},
 };
@@ -20,14 +20,14 @@ use strongroom_domain::{
     wallet::Tier,
 };
 
-fn visited(book: &Book, number: u32) -> Visited {
+fn visited(ledger: &TestLedger, number: u32) -> Visited {
     let order = Order::SignAlone { transfer: transfer(1), attempt: 1 };
     let refusal = Refusal::new(Rule::CustodianRefused, "nobody knows this payment");
     signed(Visited {
         signer: signer(1),
         number,
-        head: book.state.head,
-        at: book.now,
+        head: ledger.state.head,
+        at: ledger.now,
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
         running: Running { program: Digest([1; 32]), hsm: None },
@@ -42,48 +42,48 @@ fn signed(mut visited: Visited) -> Visited {
 }
 
 /// An institution whose first signer is offline, with one recorded visit.
-pub(crate) fn recorded() -> Book {
+pub(crate) fn recorded() -> TestLedger {
     let officer = person(OLA, &[Role::Officer], &[]);
-    let mut book = institution(&[1], |charter| charter.people.push(officer));
-    let first = visited(&book, 1);
-    book.put(Command::RecordVisit(first)).unwrap();
-    book
+    let mut ledger = institution(&[1], |charter| charter.people.push(officer));
+    let first = visited(&ledger, 1);
+    ledger.execute(Command::RecordVisit(first)).unwrap();
+    ledger
 }
 
 #[test]
 fn the_same_answers_are_recorded_once_and_older_ones_never() {
-    let mut book = recorded();
-    let first = book.state.signers[&signer(1)].visit.clone().unwrap();
-    assert!(book.put(Command::RecordVisit(first.clone())).unwrap().is_empty());
-    book.wait(60);
+    let mut ledger = recorded();
+    let first = ledger.state.signers[&signer(1)].visit.clone().unwrap();
+    assert!(ledger.execute(Command::RecordVisit(first.clone())).unwrap().is_empty());
+    ledger.wait(60);
     let mut other = first.clone();
-    other.at = book.now;
-    book.refused(Command::RecordVisit(signed(other)), Rule::VisitInvalid);
+    other.at = ledger.now;
+    ledger.refused(Command::RecordVisit(signed(other)), Rule::VisitInvalid);
     // The answers of visit 2 got lost.
-    let third = visited(&book, 3);
-    book.put(Command::RecordVisit(third)).unwrap();
-    let lost = visited(&book, 2);
-    book.refused(Command::RecordVisit(lost), Rule::VisitInvalid);
-    book.refused(Command::RecordVisit(first), Rule::VisitInvalid);
+    let third = visited(&ledger, 3);
+    ledger.execute(Command::RecordVisit(third)).unwrap();
+    let lost = visited(&ledger, 2);
+    ledger.refused(Command::RecordVisit(lost), Rule::VisitInvalid);
+    ledger.refused(Command::RecordVisit(first), Rule::VisitInvalid);
 }
 
 #[test]
 fn only_an_offline_signer_with_two_custodians_has_visits() {
-    let mut book = institution(&[1], |_| ());
-    let right = visited(&book, 1);
+    let mut ledger = institution(&[1], |_| ());
+    let right = visited(&ledger, 1);
     let connected = Visited { signer: signer(2), ..right.clone() };
     let alone = signed(Visited { custodians: [CAT].into(), ..right.clone() });
     let unsigned = Visited { custodians: [ANN, BEN].into(), ..right.clone() };
     for wrong in [connected, alone, unsigned] {
-        book.refused(Command::RecordVisit(wrong), Rule::VisitInvalid);
+        ledger.refused(Command::RecordVisit(wrong), Rule::VisitInvalid);
     }
-    book.put(Command::RecordVisit(right)).unwrap();
+    ledger.execute(Command::RecordVisit(right)).unwrap();
 }
 
 #[test]
 fn an_answer_is_found_by_what_was_asked() {
-    let book = recorded();
-    let visit = book.state.signers[&signer(1)].visit.as_ref().unwrap();
+    let ledger = recorded();
+    let visit = ledger.state.signers[&signer(1)].visit.as_ref().unwrap();
     let ask = |attempt| visit.answer(&Order::SignAlone { transfer: transfer(1), attempt });
     assert!(matches!(ask(1), Some(Reply::Refused(_))));
     assert_eq!(ask(2), None);
@@ -91,34 +91,34 @@ fn an_answer_is_found_by_what_was_asked() {
 
 #[test]
 fn a_changed_seal_is_remembered_until_the_next_visit() {
-    let mut book = recorded();
+    let mut ledger = recorded();
     for (number, seal, before) in [(2, "004418", Some("004417")), (3, "004418", None)] {
-        let next = signed(Visited { seal: label(seal), ..visited(&book, number) });
-        book.put(Command::RecordVisit(next)).unwrap();
-        assert_eq!(book.state.signers[&signer(1)].seal_before, before.map(label));
+        let next = signed(Visited { seal: label(seal), ..visited(&ledger, number) });
+        ledger.execute(Command::RecordVisit(next)).unwrap();
+        assert_eq!(ledger.state.signers[&signer(1)].seal_before, before.map(label));
     }
 }
 
 /// Its disk may then lack the last visit, which is otherwise refused.
 #[test]
 fn a_release_pardons_a_signer_until_its_next_visit() {
-    let is_pardoned = |book: &Book| book.state.signers[&signer(1)].is_pardoned;
-    let mut book = recorded();
+    let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
+    let mut ledger = recorded();
     let quarantined = Quarantined { person: OLA, reason: "its disk was replaced".to_owned() };
-    book.put(Command::QuarantineSigner { signer: signer(1), quarantined }).unwrap();
-    let release = propose(&book, 1, ReleaseSigner { signer: signer(1) }.into());
-    book.put(release).unwrap();
-    book.approve(proposal_id(1), &[ANN, BEN]);
-    assert!(is_pardoned(&book));
-    let next = visited(&book, 2);
-    book.put(Command::RecordVisit(next)).unwrap();
-    assert!(!is_pardoned(&book));
+    ledger.execute(Command::QuarantineSigner { signer: signer(1), quarantined }).unwrap();
+    let release = propose(&ledger, 1, ReleaseSigner { signer: signer(1) }.into());
+    ledger.execute(release).unwrap();
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    assert!(is_pardoned(&ledger));
+    let next = visited(&ledger, 2);
+    ledger.execute(Command::RecordVisit(next)).unwrap();
+    assert!(!is_pardoned(&ledger));
 }
 
 #[test]
 fn transfers_out_of_a_cold_wallet_stay_open_longer() {
-    let mut book = institution(&[1, 2], |_| ());
-    wallet(&mut book, &[1, 2, 3], Tier::Cold).unwrap();
-    let lifetime = |wallet| book.state.transfer_lifetime_s(wallet).unwrap();
+    let mut ledger = institution(&[1, 2], |_| ());
+    wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
+    let lifetime = |wallet| ledger.state.transfer_lifetime_s(wallet).unwrap();
     assert_eq!((lifetime(WALLET), lifetime(LTC_WALLET)), (1_209_600, 86_400));
 }

@@ -33,7 +33,7 @@ impl WithoutContentCheck for Audited {
 }
 
 #[derive(Clone)]
-pub(crate) struct Book {
+pub(crate) struct TestLedger {
     /// By which the server decides.
     pub(crate) state: State,
     /// What a signer knows that has read every entry.
@@ -70,7 +70,7 @@ pub(crate) fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) 
     recorded
 }
 
-impl Book {
+impl TestLedger {
     pub(crate) fn empty() -> Self {
         Self {
             state: State::default(),
@@ -83,10 +83,10 @@ impl Book {
 
     /// Only a charter.
     pub(crate) fn founded() -> Self {
-        let mut book = Self::empty();
+        let mut ledger = Self::empty();
         let founders = [ANN, BEN, CAT, DAN];
-        book.put(Command::Found(founded(charter(), &founders))).unwrap();
-        book
+        ledger.execute(Command::Found(founded(charter(), &founders))).unwrap();
+        ledger
     }
 
     /// A certificate to go on from the last entry, signed by `who`.
@@ -112,29 +112,31 @@ impl Book {
     }
 
     pub(crate) fn create_wallets(mut self) -> Self {
-        let book = &mut self;
-        book.make_key(frost_plan(), 0x90);
-        book.make_key(token_plan(), 0x91);
+        let ledger = &mut self;
+        ledger.make_key(frost_plan(), 0x90);
+        ledger.make_key(token_plan(), 0x91);
         for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
-            book.put(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+            ledger
+                .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
                 .unwrap();
         }
         for (wallet, network, key) in [
             (LTC_WALLET, Network::LITECOIN_REGTEST, FROST_KEY),
             (ETH_WALLET, Network::ETHEREUM_DEV, TOKEN_KEY),
         ] {
-            book.put(Command::CreateWallet {
-                wallet,
-                network,
-                key,
-                tier: Tier::Hot,
-                person: MAKER,
-            })
-            .unwrap();
+            ledger
+                .execute(Command::CreateWallet {
+                    wallet,
+                    network,
+                    key,
+                    tier: Tier::Hot,
+                    person: MAKER,
+                })
+                .unwrap();
         }
-        book.put(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
-        book.put(derive(LTC_WALLET, address("rltc1qchange"), Branch::Change, 0)).unwrap();
-        book.put(derive(ETH_WALLET, eth_address(), Branch::Deposit, 0)).unwrap();
+        ledger.execute(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
+        ledger.execute(derive(LTC_WALLET, address("rltc1qchange"), Branch::Change, 0)).unwrap();
+        ledger.execute(derive(ETH_WALLET, eth_address(), Branch::Deposit, 0)).unwrap();
         self
     }
 
@@ -171,33 +173,37 @@ impl Book {
             confirmations: [(network, 1)].into(),
             ..policy()
         };
-        let mut book = Self::empty();
+        let mut ledger = Self::empty();
         let founded = founded(CharterText { policy, ..charter() }, &[ANN, BEN, CAT, DAN]);
-        book.put(Command::Found(founded)).unwrap();
-        book.make_key(token_plan(), 0x91);
+        ledger.execute(Command::Found(founded)).unwrap();
+        ledger.make_key(token_plan(), 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
-        book.put(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
+        ledger
+            .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+            .unwrap();
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
-        book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
-        book.put(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
+        ledger
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .unwrap();
+        ledger.execute(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
         let (_, seen) = seen(wallet, 1, 600_000);
         let seen = DepositSeen { asset, ..seen };
         let deposit = DepositId::of(network, &seen.place);
-        book.put(Command::SeeDeposit { deposit, seen }).unwrap();
-        book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-        book
+        ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        ledger
     }
 
     /// Decides a command, and records its events.
-    pub(crate) fn put(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
+    pub(crate) fn execute(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
         let events = self.write(command)?;
         self.check_totals();
         Ok(events)
     }
 
-    /// As [`Self::put`], without checking every account, which takes too long in a log of thousands
+    /// As [`Self::execute`], without checking every account, which takes too long in a log of thousands
     /// of entries.
     pub(crate) fn write(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
         let events = decide(&self.state, command.clone(), self.now)?;
@@ -214,7 +220,7 @@ impl Book {
     }
 
     pub(crate) fn refused(&mut self, command: Command, rule: Rule) {
-        match self.put(command.clone()) {
+        match self.execute(command.clone()) {
             Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
             Ok(events) => panic!("{command:?} was not refused but gave {events:?}"),
         }
@@ -342,7 +348,7 @@ impl Book {
 
     pub(crate) fn approve(&mut self, proposal: ProposalId, who: &[PersonId]) {
         for person in who {
-            self.put(self.answer(proposal, *person, Answer::Approve)).unwrap();
+            self.execute(self.answer(proposal, *person, Answer::Approve)).unwrap();
         }
     }
 
@@ -353,27 +359,27 @@ impl Book {
         let expires_at = self.in_an_hour();
         let cosigners = Vec::new();
         let ask = |plan| Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
-        self.put(ask(plan.clone())).unwrap();
+        self.execute(ask(plan.clone())).unwrap();
         self.approve(proposal, &[ANN, BEN]);
         for holder in &plan.participants {
             if plan.participants.len() > 1 {
-                self.put(round_one(plan.key, *holder)).unwrap();
+                self.execute(round_one(plan.key, *holder)).unwrap();
             }
         }
         let length = if plan.protocol == Protocol::FrostEd25519 { 32 } else { 33 };
         for holder in &plan.participants {
             let public_key = Bytes(vec![2; length]);
-            self.put(confirmation_of(plan.key, *holder, public_key)).unwrap();
+            self.execute(confirmation_of(plan.key, *holder, public_key)).unwrap();
         }
         let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64])] };
-        self.put(Command::ProveKey { key: plan.key, proven }).unwrap();
+        self.execute(Command::ProveKey { key: plan.key, proven }).unwrap();
     }
 
     /// Records and credits deposit `n`.
     pub(crate) fn deposit(&mut self, wallet: WalletId, n: u8, amount: u128) -> DepositId {
         let (deposit, seen) = seen(wallet, n, amount);
-        self.put(Command::SeeDeposit { deposit, seen }).unwrap();
-        self.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        self.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        self.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
         deposit
     }
 
@@ -394,7 +400,7 @@ impl Book {
 
     /// Requests transfer `n`, which two people approve.
     pub(crate) fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
-        self.put(self.request(n, wallet, amount)).unwrap();
+        self.execute(self.request(n, wallet, amount)).unwrap();
         self.approve(transfer_proposal(n), &[ANN, BEN]);
     }
 
@@ -433,7 +439,7 @@ impl Book {
     /// As [`Self::approve_transfer`], with a first attempt.
     pub(crate) fn start_signing(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.approve_transfer(n, wallet, amount);
-        self.put(self.attempt(n, 1)).unwrap();
+        self.execute(self.attempt(n, 1)).unwrap();
     }
 
     /// Whether signers would sign this attempt now.
@@ -486,6 +492,6 @@ fn check_reserved_once(Holding { network, funds, .. }: &Holding) {
     }
 }
 
-pub(crate) fn standing_policy(book: &Book) -> Policy {
-    book.state.charter.in_force().unwrap().policy.clone()
+pub(crate) fn standing_policy(ledger: &TestLedger) -> Policy {
+    ledger.state.charter.in_force().unwrap().policy.clone()
 }

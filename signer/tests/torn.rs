@@ -10,7 +10,7 @@
     reason = "clippy takes helpers of an integration test for product code"
 )]
 
-#[path = "../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../eventlog/testkit/src/repetitions.rs"]
 mod repetitions;
 
 use std::path::{Path, PathBuf};

@@ -447,6 +447,7 @@ fn product_code(path: &Path) -> Option<String> {
         && !name.starts_with("tests/")
         && !name.starts_with("sandbox/")
         && !name.contains("/fuzz/")
+        && !name.contains("/testkit/")
         && !name.contains("/tests/")
         && !name.ends_with("tests.rs");
     if !is_product {

@@ -344,17 +344,11 @@ fn only_a_quorum_releases_a_signer() {
     ledger.refused(propose(&ledger, 1, release.clone()), Rule::SignerState);
     ledger.execute(quarantine(3)).unwrap();
     ledger.execute(propose(&ledger, 1, release)).unwrap();
-    ledger.signing_refused(3);
+    ledger.approve_transfer(3, LTC_WALLET, 1_000);
+    ledger.refused(ledger.attempt(3, 1), Rule::SignerQuarantined);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert!(ledger.state.signers[&signer(3)].quarantine.is_none());
     ledger.start_signing(1, LTC_WALLET, 1_000);
-}
-
-impl TestLedger {
-    fn signing_refused(&mut self, n: u8) {
-        self.approve_transfer(n, LTC_WALLET, 1_000);
-        self.refused(self.attempt(n, 1), Rule::SignerQuarantined);
-    }
 }
 
 #[test]

@@ -34,58 +34,6 @@ fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
     TestLedger::founded().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
 }
 
-impl TestLedger {
-    pub(crate) fn ask_multisig(
-        &self,
-        plan: CeremonyPlan,
-        cosigners: u8,
-        proposal: ProposalId,
-    ) -> Command {
-        let cosigners: Vec<_> = (0..cosigners)
-            .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
-            .collect();
-        let maker = MAKER;
-        let expires_at = self.in_an_hour();
-        Command::RequestKey { proposal, plan, cosigners, maker, expires_at }
-    }
-
-    /// Carries out the ceremony of a multisig key. It has proven nothing yet.
-    pub(crate) fn make_multisig(
-        &mut self,
-        plan: CeremonyPlan,
-        cosigners: u8,
-        proposal: ProposalId,
-    ) {
-        let key = plan.key;
-        let signers = plan.participants.clone();
-        self.execute(self.ask_multisig(plan, cosigners, proposal)).unwrap();
-        self.approve(proposal, &[ANN, BEN]);
-        for signer in &signers {
-            self.execute(round_one(key, *signer)).unwrap();
-        }
-        for signer in signers {
-            let public_key = Bytes::default();
-            let public_package = Bytes(b"a descriptor".to_vec());
-            let text = statement::confirmation(LOG, key, signer, &public_key, &public_package);
-            let signature = sign(&key_of(signer.0), &text);
-            let confirmed = Confirmed { signer, public_key, public_package, signature };
-            self.execute(Command::ConfirmKey { key, confirmed }).unwrap();
-        }
-    }
-
-    /// Lets every cosigner of a multisig key prove that it can sign.
-    pub(crate) fn prove_multisig(&mut self, key: KeyId) {
-        let active = self.state.keys[&key].active().unwrap();
-        let cosigners = active.holders.len() + active.cosigners.len();
-        for place in (1..).take(cosigners) {
-            let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
-            self.execute(Command::ProveCosigner { key, proven }).unwrap();
-        }
-        let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64]); cosigners] };
-        self.execute(Command::ProveKey { key, proven }).unwrap();
-    }
-}
-
 /// A key that needs 2 signatures, of these signers and of outside cosigners. It has proven nothing
 /// yet.
 fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {

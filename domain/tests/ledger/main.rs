@@ -23,7 +23,6 @@ mod changes;
 mod charter;
 mod clearances;
 mod clients;
-mod commands;
 mod cosigners;
 mod custody;
 mod facts;
@@ -33,14 +32,11 @@ mod golden;
 mod golden_logs;
 mod governance;
 mod growth;
-mod institution;
 mod items;
 mod labels;
-mod ledger;
 mod lightning;
 mod lists;
 mod messages;
-mod names;
 mod observers;
 mod officers;
 mod orders;
@@ -50,8 +46,6 @@ mod policy;
 mod programs;
 mod properties;
 mod reorgs;
-#[path = "../../../tests/fixtures/src/repetitions.rs"]
-mod repetitions;
 mod reserves;
 mod resumption;
 mod rotation;
@@ -71,6 +65,7 @@ mod visits;
 mod waiting;
 
 use proptest::test_runner::{Config, RngSeed};
+use strongroom_domain_testkit::{commands, institution, ledger, names, repetitions};
 
 /// Uses the same cases in every run, unless PROPTEST_RNG_SEED is set.
 fn fixed(cases: u32) -> Config {

@@ -7,7 +7,7 @@
     reason = "helpers of tests fail as tests do"
 )]
 
-#[path = "../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../testkit/src/repetitions.rs"]
 mod repetitions;
 
 use strongroom_eventlog::tree::{

@@ -14,7 +14,7 @@
 
 #[path = "faults/random.rs"]
 mod random;
-#[path = "../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../testkit/src/repetitions.rs"]
 mod repetitions;
 
 use std::collections::BTreeSet;

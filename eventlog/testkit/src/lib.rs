@@ -13,6 +13,7 @@ mod copying;
 mod key_values;
 mod memory;
 pub mod postgres;
+pub mod repetitions;
 mod tree;
 mod whole_log;
 

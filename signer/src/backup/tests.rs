@@ -1,7 +1,7 @@
 //! Tests which pieces of a backup rebuild a share, with random secrets and random choices of
 //! officers.
 
-#[path = "../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../eventlog/testkit/src/repetitions.rs"]
 mod repetitions;
 
 use std::collections::BTreeSet;

@@ -15,7 +15,7 @@
 #[path = "../../fuzz/src/decoders/mod.rs"]
 mod decoders;
 mod lengths;
-#[path = "../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../eventlog/testkit/src/repetitions.rs"]
 mod repetitions;
 mod seeds;
 

@@ -1,7 +1,7 @@
 //! Compares the tree with the definition in RFC 6962, and checks sizes around the limits of tiles.
 //! `tests/tree.rs` compares it with another implementation.
 
-#[path = "../../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../testkit/src/repetitions.rs"]
 mod repetitions;
 
 use proptest::prelude::*;

@@ -22,7 +22,7 @@ mod history;
 mod model;
 mod plan;
 mod random;
-#[path = "../../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../testkit/src/repetitions.rs"]
 mod repetitions;
 mod report;
 mod scenarios;

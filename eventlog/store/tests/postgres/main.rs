@@ -18,7 +18,7 @@ mod opening;
 #[path = "../faults/random.rs"]
 mod random;
 mod refusals;
-#[path = "../../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../testkit/src/repetitions.rs"]
 mod repetitions;
 mod replicas;
 mod restarts;

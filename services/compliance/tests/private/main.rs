@@ -14,7 +14,7 @@ mod faults;
 #[path = "../../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod orders;
-#[path = "../../../../tests/fixtures/src/repetitions.rs"]
+#[path = "../../../../eventlog/testkit/src/repetitions.rs"]
 mod repetitions;
 mod tables;
 

@@ -4,15 +4,15 @@
 use crate::{commands::*, names::*};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, DepositId, Digest, Event, FundsModel, Head, Intent, Network,
-    PersonId, Position, ProposalId, Recorded, Refusal, Rule, Spends, State, Stream, Sums,
+    Amount, Branch, Bytes, Command, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId,
+    Network, PersonId, Position, ProposalId, Recorded, Refusal, Rule, Spends, State, Stream, Sums,
     Timestamp, WalletId,
     account::{AccountEvent, LedgerAccount},
     audit::{Audited, Violation},
     charter::{CharterText, LogResumed, Resumption, ResumptionSignature},
     decide,
     deposit::DepositSeen,
-    key::{CeremonyPlan, Protocol, Proven},
+    key::{CeremonyPlan, Confirmed, Cosigner, CosignerProven, Protocol, Proven},
     policy::{Approvals, Demand, Destination, FeeCap, Policy},
     proposal::{Opened, Subject},
     proposal_context,
@@ -22,7 +22,7 @@ use strongroom_domain::{
 use strongroom_eventlog::{EntryRef, Payload, leaf_hash};
 
 /// Audits the logs of these tests, which have placeholders instead of real addresses and transactions.
-pub(crate) trait WithoutContentCheck {
+pub trait WithoutContentCheck {
     fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation>;
 }
 
@@ -33,20 +33,20 @@ impl WithoutContentCheck for Audited {
 }
 
 #[derive(Clone)]
-pub(crate) struct TestLedger {
+pub struct TestLedger {
     /// By which the server decides.
-    pub(crate) state: State,
+    pub state: State,
     /// What a signer knows that has read every entry.
-    pub(crate) audited: Audited,
-    pub(crate) history: Vec<Recorded>,
+    pub audited: Audited,
+    pub history: Vec<Recorded>,
     /// The date of the next entry.
-    pub(crate) now: Timestamp,
+    pub now: Timestamp,
     /// Debits less credits.
     balances: BTreeMap<LedgerAccount, i128>,
 }
 
 /// Writes the entry after `before` as a server does, and reads it as signers do.
-pub(crate) fn entry(
+pub fn entry(
     before: Head,
     time: Timestamp,
     command: &Command,
@@ -55,7 +55,7 @@ pub(crate) fn entry(
     entry_with_payload(before, time, &Recorded::payload(command, events).unwrap())
 }
 
-pub(crate) fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) -> Recorded {
+pub fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) -> Recorded {
     let entry = EntryRef {
         position: before.position.next().unwrap(),
         time,
@@ -71,7 +71,7 @@ pub(crate) fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) 
 }
 
 impl TestLedger {
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         Self {
             state: State::default(),
             audited: Audited::default(),
@@ -82,7 +82,7 @@ impl TestLedger {
     }
 
     /// Only a charter.
-    pub(crate) fn founded() -> Self {
+    pub fn founded() -> Self {
         let mut ledger = Self::empty();
         let founders = [ANN, BEN, CAT, DAN];
         ledger.execute(Command::Found(founded(charter(), &founders))).unwrap();
@@ -90,7 +90,7 @@ impl TestLedger {
     }
 
     /// A certificate to go on from the last entry, signed by `who`.
-    pub(crate) fn certificate(&self, number: u32, who: &[PersonId]) -> LogResumed {
+    pub fn certificate(&self, number: u32, who: &[PersonId]) -> LogResumed {
         let from = self.state.head;
         let abandoned = Head {
             position: Position::new(from.position.get() + 9).unwrap(),
@@ -107,11 +107,11 @@ impl TestLedger {
     }
 
     /// Two keys, with wallets, accounts and addresses, but no money.
-    pub(crate) fn with_wallets() -> Self {
+    pub fn with_wallets() -> Self {
         Self::founded().create_wallets()
     }
 
-    pub(crate) fn create_wallets(mut self) -> Self {
+    pub fn create_wallets(mut self) -> Self {
         let ledger = &mut self;
         ledger.make_key(frost_plan(), 0x90);
         ledger.make_key(token_plan(), 0x91);
@@ -141,11 +141,11 @@ impl TestLedger {
     }
 
     /// As [`Self::with_wallets`], with three deposits of 600 000 in each wallet.
-    pub(crate) fn funded() -> Self {
+    pub fn funded() -> Self {
         Self::with_wallets().fund()
     }
 
-    pub(crate) fn fund(mut self) -> Self {
+    pub fn fund(mut self) -> Self {
         for n in 1..=3 {
             for wallet in [LTC_WALLET, ETH_WALLET] {
                 self.deposit(wallet, n, 600_000);
@@ -155,7 +155,7 @@ impl TestLedger {
     }
 
     /// 600 000 in the wallet and the account of [`ETH_WALLET`], on another network with ECDSA.
-    pub(crate) fn on(network: Network) -> Self {
+    pub fn on(network: Network) -> Self {
         let asset = network.native_asset();
         let to = Destination {
             network,
@@ -197,7 +197,7 @@ impl TestLedger {
     }
 
     /// Decides a command, and records its events.
-    pub(crate) fn execute(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
+    pub fn execute(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
         let events = self.write(command)?;
         self.check_totals();
         Ok(events)
@@ -205,7 +205,7 @@ impl TestLedger {
 
     /// As [`Self::execute`], without checking every account, which takes too long in a log of thousands
     /// of entries.
-    pub(crate) fn write(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
+    pub fn write(&mut self, command: Command) -> Result<Vec<Event>, Refusal> {
         let events = decide(&self.state, command.clone(), self.now)?;
         if !events.is_empty() {
             let recorded = entry(self.state.head, self.now, &command, &events);
@@ -219,7 +219,7 @@ impl TestLedger {
         Ok(events.into_iter().map(|(_, event)| event).collect())
     }
 
-    pub(crate) fn refused(&mut self, command: Command, rule: Rule) {
+    pub fn refused(&mut self, command: Command, rule: Rule) {
         match self.execute(command.clone()) {
             Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
             Ok(events) => panic!("{command:?} was not refused but gave {events:?}"),
@@ -227,11 +227,7 @@ impl TestLedger {
     }
 
     /// Tests whether readers accept an entry with these events.
-    pub(crate) fn forge(
-        &self,
-        command: &Command,
-        events: &[(Stream, Event)],
-    ) -> Result<(), Violation> {
+    pub fn forge(&self, command: &Command, events: &[(Stream, Event)]) -> Result<(), Violation> {
         let forged = entry(self.state.head, self.now, command, events);
         self.audited.clone().extend(&forged)
     }
@@ -254,7 +250,7 @@ impl TestLedger {
     }
 
     /// Returns debits less credits.
-    pub(crate) fn debit_balance(&self, account: LedgerAccount) -> i128 {
+    pub fn debit_balance(&self, account: LedgerAccount) -> i128 {
         self.balances.get(&account).copied().unwrap_or_default()
     }
 
@@ -318,16 +314,16 @@ impl TestLedger {
     }
 
     /// Lets time pass in the log.
-    pub(crate) fn wait(&mut self, seconds: u64) {
+    pub fn wait(&mut self, seconds: u64) {
         self.now = self.now.plus_seconds(seconds);
     }
 
-    pub(crate) fn in_an_hour(&self) -> Timestamp {
+    pub fn in_an_hour(&self) -> Timestamp {
         self.now.plus_seconds(3_600)
     }
 
     /// `who`'s answer, signed with their own key over the right statement.
-    pub(crate) fn answer(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> Command {
+    pub fn answer(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> Command {
         let text = self.statement(proposal, who, answer);
         let key = key_of(who.0);
         let signature = sign(&key, &text);
@@ -336,7 +332,7 @@ impl TestLedger {
     }
 
     /// Returns any text if the proposal isn't open.
-    pub(crate) fn statement(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> String {
+    pub fn statement(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> String {
         let answers = self.state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
         match (proposal_context(&self.state, proposal), answers) {
             (Ok(context), Some(answers)) => {
@@ -346,14 +342,14 @@ impl TestLedger {
         }
     }
 
-    pub(crate) fn approve(&mut self, proposal: ProposalId, who: &[PersonId]) {
+    pub fn approve(&mut self, proposal: ProposalId, who: &[PersonId]) {
         for person in who {
             self.execute(self.answer(proposal, *person, Answer::Approve)).unwrap();
         }
     }
 
     /// Carries out the whole ceremony of a key.
-    pub(crate) fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
+    pub fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
         let proposal = ProposalId(uuid::Uuid::from_u128(proposal));
         let maker = MAKER;
         let expires_at = self.in_an_hour();
@@ -376,7 +372,7 @@ impl TestLedger {
     }
 
     /// Records and credits deposit `n`.
-    pub(crate) fn deposit(&mut self, wallet: WalletId, n: u8, amount: u128) -> DepositId {
+    pub fn deposit(&mut self, wallet: WalletId, n: u8, amount: u128) -> DepositId {
         let (deposit, seen) = seen(wallet, n, amount);
         self.execute(Command::SeeDeposit { deposit, seen }).unwrap();
         self.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
@@ -384,7 +380,7 @@ impl TestLedger {
     }
 
     /// The request for transfer `n`.
-    pub(crate) fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
+    pub fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
         let expires_at = self.in_an_hour();
         let usual = intent(n, wallet, amount);
         let holding = self.state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
@@ -399,13 +395,13 @@ impl TestLedger {
     }
 
     /// Requests transfer `n`, which two people approve.
-    pub(crate) fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
+    pub fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.execute(self.request(n, wallet, amount)).unwrap();
         self.approve(transfer_proposal(n), &[ANN, BEN]);
     }
 
     /// The failure of transfer `n`, with the abstention of every signer that an attempt named.
-    pub(crate) fn fail(&self, n: u8) -> Command {
+    pub fn fail(&self, n: u8) -> Command {
         let transfer = self.state.transfers.get(&transfer(n));
         let attempts = transfer.and_then(|transfer| transfer.attempts());
         let named = attempts.map(|attempts| attempts.named.clone()).unwrap_or_default();
@@ -413,7 +409,7 @@ impl TestLedger {
     }
 
     /// An attempt that spends free funds.
-    pub(crate) fn attempt(&self, n: u8, attempt: u32) -> Command {
+    pub fn attempt(&self, n: u8, attempt: u32) -> Command {
         let transfer = transfer(n);
         let request = self.state.transfers.get(&transfer).and_then(|transfer| transfer.request());
         let wallet = request.map_or(LTC_WALLET, |request| request.intent.wallet);
@@ -437,14 +433,54 @@ impl TestLedger {
     }
 
     /// As [`Self::approve_transfer`], with a first attempt.
-    pub(crate) fn start_signing(&mut self, n: u8, wallet: WalletId, amount: u128) {
+    pub fn start_signing(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.approve_transfer(n, wallet, amount);
         self.execute(self.attempt(n, 1)).unwrap();
     }
 
     /// Whether signers would sign this attempt now.
-    pub(crate) fn authorised(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
+    pub fn authorised(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
         self.audited.authorised(transfer(n), attempt, self.now).map(drop)
+    }
+
+    pub fn ask_multisig(&self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) -> Command {
+        let cosigners: Vec<_> = (0..cosigners)
+            .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
+            .collect();
+        let maker = MAKER;
+        let expires_at = self.in_an_hour();
+        Command::RequestKey { proposal, plan, cosigners, maker, expires_at }
+    }
+
+    /// Carries out the ceremony of a multisig key. It has proven nothing yet.
+    pub fn make_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
+        let key = plan.key;
+        let signers = plan.participants.clone();
+        self.execute(self.ask_multisig(plan, cosigners, proposal)).unwrap();
+        self.approve(proposal, &[ANN, BEN]);
+        for signer in &signers {
+            self.execute(round_one(key, *signer)).unwrap();
+        }
+        for signer in signers {
+            let public_key = Bytes::default();
+            let public_package = Bytes(b"a descriptor".to_vec());
+            let text = statement::confirmation(LOG, key, signer, &public_key, &public_package);
+            let signature = sign(&key_of(signer.0), &text);
+            let confirmed = Confirmed { signer, public_key, public_package, signature };
+            self.execute(Command::ConfirmKey { key, confirmed }).unwrap();
+        }
+    }
+
+    /// Lets every cosigner of a multisig key prove that it can sign.
+    pub fn prove_multisig(&mut self, key: KeyId) {
+        let active = self.state.keys[&key].active().unwrap();
+        let cosigners = active.holders.len() + active.cosigners.len();
+        for place in (1..).take(cosigners) {
+            let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
+            self.execute(Command::ProveCosigner { key, proven }).unwrap();
+        }
+        let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64]); cosigners] };
+        self.execute(Command::ProveKey { key, proven }).unwrap();
     }
 }
 
@@ -492,6 +528,6 @@ fn check_reserved_once(Holding { network, funds, .. }: &Holding) {
     }
 }
 
-pub(crate) fn standing_policy(ledger: &TestLedger) -> Policy {
+pub fn standing_policy(ledger: &TestLedger) -> Policy {
     ledger.state.charter.in_force().unwrap().policy.clone()
 }

@@ -15,30 +15,30 @@ use strongroom_domain::{
     wallet::{AddressDerived, Coin, OutPoint},
 };
 
-pub(crate) fn frost_plan() -> CeremonyPlan {
+pub fn frost_plan() -> CeremonyPlan {
     let participants = vec![signer(1), signer(2), signer(3)];
     let protocol = Protocol::FrostSecp256k1Tr;
     CeremonyPlan { key: FROST_KEY, protocol, threshold: 2, participants }
 }
 
-pub(crate) fn token_plan() -> CeremonyPlan {
+pub fn token_plan() -> CeremonyPlan {
     let participants = vec![signer(4)];
     CeremonyPlan { key: TOKEN_KEY, protocol: Protocol::Pkcs11Secp256k1, threshold: 1, participants }
 }
 
-pub(crate) fn round_one(key: KeyId, signer: SignerId) -> Command {
+pub fn round_one(key: KeyId, signer: SignerId) -> Command {
     let package = Bytes(signer.0.as_bytes().to_vec());
     let published = RoundPublished { signer, epoch: 1, round: 1, package };
     Command::PublishRound { key, published }
 }
 
 /// `holder`'s confirmation of a key, signed with its identity key.
-pub(crate) fn confirmation(key: KeyId, holder: SignerId) -> Command {
+pub fn confirmation(key: KeyId, holder: SignerId) -> Command {
     confirmation_of(key, holder, Bytes(vec![2; 33]))
 }
 
 /// The same, for this public key.
-pub(crate) fn confirmation_of(key: KeyId, holder: SignerId, public_key: Bytes) -> Command {
+pub fn confirmation_of(key: KeyId, holder: SignerId, public_key: Bytes) -> Command {
     let public_package = Bytes(vec![7; 4]);
     let text = statement::confirmation(LOG, key, holder, &public_key, &public_package);
     let signature = sign(&key_of(holder.0), &text);
@@ -46,15 +46,15 @@ pub(crate) fn confirmation_of(key: KeyId, holder: SignerId, public_key: Bytes) -
     Command::ConfirmKey { key, confirmed }
 }
 
-pub(crate) fn ltc_address() -> Address {
+pub fn ltc_address() -> Address {
     address("rltc1qclient")
 }
 
-pub(crate) fn eth_address() -> Address {
+pub fn eth_address() -> Address {
     address("0xClient")
 }
 
-pub(crate) fn derive(wallet: WalletId, address: Address, branch: Branch, index: u32) -> Command {
+pub fn derive(wallet: WalletId, address: Address, branch: Branch, index: u32) -> Command {
     let account = match branch {
         Branch::Deposit if wallet == LTC_WALLET => Some(LTC_ACCOUNT),
         Branch::Deposit => Some(ETH_ACCOUNT),
@@ -64,12 +64,12 @@ pub(crate) fn derive(wallet: WalletId, address: Address, branch: Branch, index: 
     Command::DeriveAddress { wallet, derived: AddressDerived { address, path, account } }
 }
 
-pub(crate) fn txid(n: u8) -> String {
+pub fn txid(n: u8) -> String {
     Digest([n; 32]).to_string()
 }
 
 /// Deposit `n`, as a node reports it.
-pub(crate) fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
+pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let bitcoin = wallet == LTC_WALLET;
     let (network, place, address, account) = if bitcoin {
         (Network::LITECOIN_REGTEST, format!("{}:0", txid(n)), ltc_address(), LTC_ACCOUNT)
@@ -85,11 +85,11 @@ pub(crate) fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, Deposit
     (id, DepositSeen { wallet, address, account, asset, amount, origin, place, block, senders })
 }
 
-pub(crate) fn block(n: u8) -> BlockRef {
+pub fn block(n: u8) -> BlockRef {
     BlockRef { height: u64::from(n), hash: txid(n) }
 }
 
-pub(crate) fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
+pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     let (account, asset, to) = if wallet == LTC_WALLET {
         (LTC_ACCOUNT, LTC, "rltc1qexchange")
     } else {
@@ -113,7 +113,7 @@ pub(crate) fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     }
 }
 
-pub(crate) fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorised {
+pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorised {
     let (key, signers) = if wallet == LTC_WALLET {
         (FROST_KEY, vec![signer(1), signer(3)])
     } else {
@@ -123,16 +123,16 @@ pub(crate) fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorised {
     AttemptAuthorised { attempt, unsigned, fee: Amount::new(500), key, signers }
 }
 
-pub(crate) fn signed(n: u8, attempt: u32) -> Command {
+pub fn signed(n: u8, attempt: u32) -> Command {
     let signed = AttemptSigned { attempt, raw: Bytes(vec![n; 8]), transaction: txid(0x80 + n) };
     Command::RecordSigned { transfer: transfer(n), signed }
 }
 
-pub(crate) fn broadcast(n: u8, attempt: u32) -> Command {
+pub fn broadcast(n: u8, attempt: u32) -> Command {
     Command::RecordBroadcast { transfer: transfer(n), attempt }
 }
 
-pub(crate) fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command {
+pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command {
     let paid = Amount::new(paid);
     let fee = Amount::new(400);
     let block = block(n);
@@ -147,22 +147,22 @@ pub(crate) fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> 
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change: change.collect() }
 }
 
-pub(crate) fn fail(n: u8) -> Command {
+pub fn fail(n: u8) -> Command {
     fail_with(n, Vec::new())
 }
 
-pub(crate) fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
+pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
     let reason = "no signer answers".to_owned();
     Command::FailTransfer { transfer: transfer(n), reason, abstentions }
 }
 
 /// `holder`'s abstention from a transfer, signed with its identity key.
-pub(crate) fn abstention(n: u8, holder: SignerId) -> transfer::Abstention {
+pub fn abstention(n: u8, holder: SignerId) -> transfer::Abstention {
     let text = statement::abstention(LOG, transfer(n), holder);
     transfer::Abstention { signer: holder, signature: sign(&key_of(holder.0), &text) }
 }
 
-pub(crate) fn fail_on_chain(n: u8, attempt: u32) -> Command {
+pub fn fail_on_chain(n: u8, attempt: u32) -> Command {
     Command::FailTransferOnChain {
         transfer: transfer(n),
         attempt,

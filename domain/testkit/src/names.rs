@@ -20,75 +20,75 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 /// Only makes requests.
-pub(crate) const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+pub const MAKER: PersonId = PersonId(Uuid::from_u128(1));
 /// Makes requests and approves.
-pub(crate) const ANN: PersonId = PersonId(Uuid::from_u128(2));
+pub const ANN: PersonId = PersonId(Uuid::from_u128(2));
 /// Approves.
-pub(crate) const BEN: PersonId = PersonId(Uuid::from_u128(3));
+pub const BEN: PersonId = PersonId(Uuid::from_u128(3));
 /// Approves.
-pub(crate) const CAT: PersonId = PersonId(Uuid::from_u128(4));
+pub const CAT: PersonId = PersonId(Uuid::from_u128(4));
 /// An approver in no group, whom no policy asks.
-pub(crate) const DAN: PersonId = PersonId(Uuid::from_u128(5));
-pub(crate) const AUDITOR: PersonId = PersonId(Uuid::from_u128(6));
+pub const DAN: PersonId = PersonId(Uuid::from_u128(5));
+pub const AUDITOR: PersonId = PersonId(Uuid::from_u128(6));
 /// The administrator.
-pub(crate) const ADA: PersonId = PersonId(Uuid::from_u128(9));
+pub const ADA: PersonId = PersonId(Uuid::from_u128(9));
 
-pub(crate) const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
-pub(crate) const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
+pub const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
+pub const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 
-pub(crate) const LTC_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x20));
-pub(crate) const ETH_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x21));
-pub(crate) const LTC_WALLET: WalletId = WalletId(Uuid::from_u128(0x30));
-pub(crate) const ETH_WALLET: WalletId = WalletId(Uuid::from_u128(0x31));
-pub(crate) const FROST_KEY: KeyId = KeyId(Uuid::from_u128(0x40));
-pub(crate) const TOKEN_KEY: KeyId = KeyId(Uuid::from_u128(0x41));
-pub(crate) const CLIENT: ClientId = ClientId(Uuid::from_u128(0x50));
-pub(crate) const LOG: LogId = LogId(Uuid::from_u128(0x60));
+pub const LTC_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x20));
+pub const ETH_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0x21));
+pub const LTC_WALLET: WalletId = WalletId(Uuid::from_u128(0x30));
+pub const ETH_WALLET: WalletId = WalletId(Uuid::from_u128(0x31));
+pub const FROST_KEY: KeyId = KeyId(Uuid::from_u128(0x40));
+pub const TOKEN_KEY: KeyId = KeyId(Uuid::from_u128(0x41));
+pub const CLIENT: ClientId = ClientId(Uuid::from_u128(0x50));
+pub const LOG: LogId = LogId(Uuid::from_u128(0x60));
 
-pub(crate) fn transfer(n: u8) -> TransferId {
+pub fn transfer(n: u8) -> TransferId {
     TransferId(Uuid::from_u128(0x100 + u128::from(n)))
 }
 
 /// The proposal for [`transfer`] `n`.
-pub(crate) fn transfer_proposal(n: u8) -> ProposalId {
+pub fn transfer_proposal(n: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x200 + u128::from(n)))
 }
 
-pub(crate) fn signer(n: u8) -> SignerId {
+pub fn signer(n: u8) -> SignerId {
     SignerId(Uuid::from_u128(0x300 + u128::from(n)))
 }
 
 /// The key of a person or a signer, derived from its id.
-pub(crate) fn key_of(id: Uuid) -> SigningKey {
+pub fn key_of(id: Uuid) -> SigningKey {
     SigningKey::from_bytes(&Digest::of(id.as_bytes()).0)
 }
 
-pub(crate) fn public(key: &SigningKey) -> Bytes {
+pub fn public(key: &SigningKey) -> Bytes {
     Bytes(key.verifying_key().to_bytes().to_vec())
 }
 
-pub(crate) fn sign(key: &SigningKey, text: &str) -> Bytes {
+pub fn sign(key: &SigningKey, text: &str) -> Bytes {
     Bytes(key.sign(text.as_bytes()).to_bytes().to_vec())
 }
 
-pub(crate) fn address(text: &str) -> Address {
+pub fn address(text: &str) -> Address {
     text.parse().unwrap()
 }
 
-pub(crate) fn label(text: &str) -> Label {
+pub fn label(text: &str) -> Label {
     Label::try_from(text.to_owned()).unwrap()
 }
 
 /// So many approvals of a group.
-pub(crate) fn quorum(approvals: u8, group: &str) -> Vec<Requirement> {
+pub fn quorum(approvals: u8, group: &str) -> Vec<Requirement> {
     vec![Requirement { approvals, group: label(group) }]
 }
 
-pub(crate) fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+pub fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
     PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
 }
 
-pub(crate) fn policy() -> Policy {
+pub fn policy() -> Policy {
     let up_to = |asset, max| {
         Demand::Tiers(Tiers {
             measure: Measure::AssetAmount(asset),
@@ -130,7 +130,7 @@ pub(crate) fn policy() -> Policy {
 }
 
 /// A person, with a key if they approve or decide about clearances.
-pub(crate) fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
+pub fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
     let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
     Person {
@@ -144,7 +144,7 @@ pub(crate) fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
 }
 
 /// A group that decides everything, with so many approvals.
-pub(crate) fn governance(approvals: u8, group: &str) -> Governance {
+pub fn governance(approvals: u8, group: &str) -> Governance {
     let quorum = || quorum(approvals, group);
     Governance {
         policy: quorum(),
@@ -157,11 +157,11 @@ pub(crate) fn governance(approvals: u8, group: &str) -> Governance {
 }
 
 /// The link of a connected signer that cosigns with this key.
-pub(crate) fn link(witness: &SigningKey) -> Link {
+pub fn link(witness: &SigningKey) -> Link {
     Link::Connected { witness_key: public(witness) }
 }
 
-pub(crate) fn charter() -> CharterText {
+pub fn charter() -> CharterText {
     let enrolment = |n: u8| Enrolment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
@@ -207,12 +207,12 @@ pub(crate) fn charter() -> CharterText {
 }
 
 /// A witness's key. The signers have 1 to 4.
-pub(crate) fn witness_key_of(n: u8) -> SigningKey {
+pub fn witness_key_of(n: u8) -> SigningKey {
     SigningKey::from_bytes(&Digest::of(&[b'w', n]).0)
 }
 
 /// The charter with the founding signatures of `who`.
-pub(crate) fn founded(charter: CharterText, who: &[PersonId]) -> Founded {
+pub fn founded(charter: CharterText, who: &[PersonId]) -> Founded {
     let text = statement::founding(&charter);
     let signature = |person: &PersonId| {
         let key = key_of(person.0);

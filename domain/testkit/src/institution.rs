@@ -22,19 +22,19 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 /// An officer.
-pub(crate) const OLA: PersonId = PersonId(Uuid::from_u128(7));
+pub const OLA: PersonId = PersonId(Uuid::from_u128(7));
 /// Of compliance.
-pub(crate) const COM: PersonId = PersonId(Uuid::from_u128(8));
+pub const COM: PersonId = PersonId(Uuid::from_u128(8));
 /// Payments of LTC above this amount have a time lock.
-pub(crate) const WAITS_ABOVE: u128 = 100_000;
+pub const WAITS_ABOVE: u128 = 100_000;
 /// The time lock.
-pub(crate) const WAITS_S: u64 = 600;
+pub const WAITS_S: u64 = 600;
 
-pub(crate) fn price_key() -> SigningKey {
+pub fn price_key() -> SigningKey {
     key_of(Uuid::from_u128(0x70))
 }
 
-pub(crate) fn policy_with_delays() -> Policy {
+pub fn policy_with_delays() -> Policy {
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(WAITS_ABOVE) });
     let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
     Policy {
@@ -58,7 +58,7 @@ pub(crate) fn policy_with_delays() -> Policy {
     }
 }
 
-pub(crate) fn charter_with_officers() -> CharterText {
+pub fn charter_with_officers() -> CharterText {
     let treasury: &[&str] = &["treasury"];
     CharterText {
         people: vec![
@@ -80,7 +80,7 @@ pub(crate) fn charter_with_officers() -> CharterText {
 
 impl TestLedger {
     /// The larger institution, with wallets, accounts and money.
-    pub(crate) fn with_officers() -> Self {
+    pub fn with_officers() -> Self {
         let mut ledger = Self::empty();
         let founded = founded(charter_with_officers(), &[ANN, BEN, CAT, DAN]);
         ledger.execute(Command::Found(founded)).unwrap();
@@ -89,12 +89,12 @@ impl TestLedger {
 }
 
 /// A placeholder, for texts that aren't signed yet.
-pub(crate) fn no_signature() -> Bytes {
+pub fn no_signature() -> Bytes {
     Bytes(vec![7; 64])
 }
 
 /// A log with every event that officers, the price source and reconciliation can cause.
-pub(crate) fn stopped_and_released() -> TestLedger {
+pub fn stopped_and_released() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     let reason = || "a report of theft".to_owned();
@@ -139,13 +139,13 @@ pub(crate) fn stopped_and_released() -> TestLedger {
 }
 
 /// Asks for the name of an account's client.
-pub(crate) fn name_requested(person: PersonId, account: AccountId, reason: &str) -> Command {
+pub fn name_requested(person: PersonId, account: AccountId, reason: &str) -> Command {
     let requested = NameRequested { person, reason: reason.to_owned() };
     Command::RequestName { account, requested }
 }
 
 /// A price, signed by the policy's source.
-pub(crate) fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
+pub fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     let minor_units = Amount::new(minor_units);
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
     let signature = sign(&price_key(), &statement::price(&quote));
@@ -154,7 +154,7 @@ pub(crate) fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
 }
 
 /// A difference: the chain has `chain`, and the log 10.
-pub(crate) fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
+pub fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
     let ledger = Amount::new(10);
     let chain = Amount::new(chain);
     DifferenceFound {
@@ -172,7 +172,7 @@ pub(crate) fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
 }
 
 /// A difference: the wallet on Ethereum has `more` on its chain than in the log.
-pub(crate) fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
+pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
     let balance = ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
     let recorded = balance.of(ETH).amount;
     let chain = Amount::new(recorded.units() + more);

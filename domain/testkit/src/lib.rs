@@ -1,0 +1,22 @@
+//! The in-process fixture for the tests of all crates. Tests that need real processes use the sandbox instead.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::missing_panics_doc,
+    clippy::needless_pass_by_value,
+    clippy::return_self_not_must_use,
+    clippy::wildcard_enum_match_arm,
+    clippy::wildcard_imports,
+    reason = "test code, where a panic fails the test"
+)]
+
+pub mod commands;
+pub mod institution;
+pub mod ledger;
+pub mod names;
+// Included by path, so that tests of the pure crates don't link the log's storage backends.
+#[path = "../../../eventlog/testkit/src/repetitions.rs"]
+pub mod repetitions;
+
+pub use ledger::TestLedger;

@@ -78,7 +78,7 @@ fn policy(rules: usize) -> Policy {
     }
 }
 
-struct World {
+struct PolicyInput {
     usage: Usage,
     /// The same history as a list, for the naive sum.
     list: Vec<(Timestamp, u128)>,
@@ -90,7 +90,7 @@ struct World {
     intent: Intent,
 }
 
-impl World {
+impl PolicyInput {
     fn new(past: u64) -> Self {
         let intent = Intent {
             transfer: TransferId(id(u64::MAX)),
@@ -183,14 +183,14 @@ fn past() -> impl Iterator<Item = u64> {
 fn asking(c: &mut Criterion) {
     let mut group = c.benchmark_group("Policy::evaluate");
     for past in past() {
-        let world = World::new(past);
+        let input = PolicyInput::new(past);
         for rules in RULES {
             let policy = policy(rules);
             let name = format!("{rules} rules, {past} payments before");
-            group.bench_function(name, |b| b.iter(|| black_box(world.ask(black_box(&policy)))));
+            group.bench_function(name, |b| b.iter(|| black_box(input.ask(black_box(&policy)))));
         }
         group.bench_function(format!("naive sum over {past} payments"), |b| {
-            b.iter(|| black_box(world.naive()));
+            b.iter(|| black_box(input.naive()));
         });
     }
     group.finish();
@@ -215,9 +215,9 @@ fn ratios(_: &mut Criterion) {
         let policy = policy(rules);
         let mut first = None;
         for past in past() {
-            let world = World::new(past);
-            let evaluate = fastest(|| _ = black_box(world.ask(black_box(&policy))));
-            let naive = fastest(|| _ = black_box(world.naive()));
+            let input = PolicyInput::new(past);
+            let evaluate = fastest(|| _ = black_box(input.ask(black_box(&policy))));
+            let naive = fastest(|| _ = black_box(input.naive()));
             let (first_evaluate, first_naive) = *first.get_or_insert((evaluate, naive));
             let ratio = |now: Duration, then: Duration| {
                 format!("{:.2}", now.as_secs_f64() / then.as_secs_f64().max(1e-9))

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Context, FAMILIES, Family, Payer, PlanError, Planned, Planner as _, Sender,
     bitcoin::{CHANGE, tests::coin},
-    check::tests::{NOW, World, refused},
+    check::tests::{ApprovedWithdrawal, NOW, refused},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -136,8 +136,8 @@ fn unit(text: &str) -> Unit {
 fn transactions_match_those_of_cardanos_library() {
     let Vectors { spent, fee, ttl, transactions, refused, .. } = vectors();
     let key = secret().verifying_key().to_bytes();
-    let world = World::on(Network::CARDANO_PREPROD);
-    let sender = world.of().sender();
+    let withdrawal = ApprovedWithdrawal::on(Network::CARDANO_PREPROD);
+    let sender = withdrawal.of().sender();
     assert_eq!(transactions.len(), 3);
     for Vector { name, outputs, id, unsigned, raw } in transactions {
         let output = |Paid { to, coins, tokens }| {
@@ -206,32 +206,33 @@ fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
 }
 
 /// A wallet that has 1000 USDX and 5 of another token, and 10 ADA in two UTXOs.
-fn with_tokens() -> (World, Vec<Coin>, [Asset; 2]) {
-    let mut world = World::on(Network::CARDANO);
-    let [usdx, other] = [("usdx", "a0"), ("other", "b0")]
-        .map(|(symbol, policy)| world.admit(symbol, &format!("native:{}ff", policy.repeat(28))));
+fn with_tokens() -> (ApprovedWithdrawal, Vec<Coin>, [Asset; 2]) {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
+    let [usdx, other] = [("usdx", "a0"), ("other", "b0")].map(|(symbol, policy)| {
+        withdrawal.admit(symbol, &format!("native:{}ff", policy.repeat(28)))
+    });
     let tokens = Sums::from([(usdx, Amount::new(1_000)), (other, Amount::new(5))]);
     let coins = vec![Coin { tokens, ..coin(1, 4_000_000) }, coin(2, 6_000_000)];
-    world.intent.fee_cap = Amount::new(2_000_000);
-    (world, coins, [usdx, other])
+    withdrawal.intent.fee_cap = Amount::new(2_000_000);
+    (withdrawal, coins, [usdx, other])
 }
 
 #[test]
 fn the_ada_beside_a_token_is_a_part_of_its_cost() {
-    let (mut world, coins, [usdx, other]) = with_tokens();
-    world.reserve(&coins, 0);
-    (world.intent.asset, world.intent.amount) = (usdx, Amount::new(250));
-    let honest = transaction(&world.of(), &coins, Some(&world.intent));
+    let (mut withdrawal, coins, [usdx, other]) = with_tokens();
+    withdrawal.reserve(&coins, 0);
+    (withdrawal.intent.asset, withdrawal.intent.amount) = (usdx, Amount::new(250));
+    let honest = transaction(&withdrawal.of(), &coins, Some(&withdrawal.intent));
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
-    let decoded = Cardano.decode(&world.of(), &bytes(&honest)).unwrap();
+    let decoded = Cardano.decode(&withdrawal.of(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + ALONG).into()));
-    assert_eq!(world.judge(bytes(&honest)).unwrap().sign.len(), 2, "two addresses pay");
+    assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "two addresses pay");
     let changed = |change: &dyn Fn(&mut Vec<Output>)| {
         let mut outputs = honest.outputs.clone();
         change(&mut outputs);
         bytes(&Transaction { outputs, ..honest.clone() })
     };
-    let other = unit_of(&world.tokens, other).unwrap();
+    let other = unit_of(&withdrawal.tokens, other).unwrap();
     let wrong = [
         // Another token goes to the payee, or to nobody.
         changed(&|outputs| {
@@ -246,23 +247,27 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
         }),
         // A second output, which is somebody else's.
         changed(&|outputs| {
-            let to = address::parse(Network::CARDANO, world.intent.destination.as_str()).unwrap();
+            let to =
+                address::parse(Network::CARDANO, withdrawal.intent.destination.as_str()).unwrap();
             outputs[1].to = to;
         }),
         // The wallet has no other key.
         bytes(&Transaction { keys: vec![[7; 32]], ..honest.clone() }),
     ];
     for (number, bytes) in wrong.into_iter().enumerate() {
-        let result = world.judge(bytes);
+        let result = withdrawal.judge(bytes);
         assert!(result.is_err(), "case {number}");
         refused(result, Rule::SignerIntentMismatch);
     }
 }
 
 /// Plans the approved payment out of a wallet with these UTXOs.
-fn planned(world: &World, coins: &[Coin]) -> Result<(Planned, Spends), PlanError> {
-    let key = world.holding.key;
-    let tier = world.holding.tier;
+fn planned(
+    withdrawal: &ApprovedWithdrawal,
+    coins: &[Coin],
+) -> Result<(Planned, Spends), PlanError> {
+    let key = withdrawal.holding.key;
+    let tier = withdrawal.holding.tier;
     let created = Created { network: Network::CARDANO, key, tier };
     let mut wallet = Wallet::default();
     let added = coins.iter().map(|coin| UtxoAdded { utxo: coin.clone() }.into());
@@ -270,26 +275,26 @@ fn planned(world: &World, coins: &[Coin]) -> Result<(Planned, Spends), PlanError
         wallet.evolve(&event, NOW).unwrap();
     }
     let payer = Payer {
-        key: world.key.clone(),
+        key: withdrawal.key.clone(),
         tier,
         funds: wallet.holding().unwrap().funds.clone(),
         total: Sums::new(),
-        tokens: world.tokens.clone(),
+        tokens: withdrawal.tokens.clone(),
         spend_next: BTreeSet::new(),
     };
     let quote = quote(Network::CARDANO);
     let estimate = crate::Estimate::Succeeds { gas: 0 };
-    Cardano.plan(&payer, world.request(), &estimate, &crate::Quote::new(&quote))
+    Cardano.plan(&payer, withdrawal.request(), &estimate, &crate::Quote::new(&quote))
 }
 
 #[test]
 fn a_payment_that_needs_too_many_utxos_says_so() {
-    let mut world = World::on(Network::CARDANO);
-    world.intent.amount = Amount::new(105_000_000);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
+    withdrawal.intent.amount = Amount::new(105_000_000);
     // Approves the changed intent.
-    drop(world.judge(Bytes::default()));
+    drop(withdrawal.judge(Bytes::default()));
     let coins: Vec<Coin> = (1..=110).map(|number| coin(number, 1_000_000)).collect();
-    let none = planned(&world, &coins).unwrap_err();
+    let none = planned(&withdrawal, &coins).unwrap_err();
     assert!(matches!(none, PlanError::TooLarge(_)), "{none:?}");
 }
 
@@ -302,20 +307,21 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         (8_000_000, false, false, Tier::Cold),
         (250, true, false, Tier::Hot),
     ] {
-        let (mut world, coins, [usdx, _]) = with_tokens();
-        world.holding.tier = tier;
-        world.intent.asset = if of_token { usdx } else { native };
-        (world.intent.amount, world.intent.includes_fee) = (Amount::new(amount), includes_fee);
+        let (mut withdrawal, coins, [usdx, _]) = with_tokens();
+        withdrawal.holding.tier = tier;
+        withdrawal.intent.asset = if of_token { usdx } else { native };
+        (withdrawal.intent.amount, withdrawal.intent.includes_fee) =
+            (Amount::new(amount), includes_fee);
         // Approves the changed intent.
-        drop(world.judge(Bytes::default()));
-        let (planned, spends) = planned(&world, &coins).unwrap();
+        drop(withdrawal.judge(Bytes::default()));
+        let (planned, spends) = planned(&withdrawal, &coins).unwrap();
         let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
         let spent: Vec<Coin> =
             coins.into_iter().filter(|coin| spends.contains(&coin.outpoint)).collect();
-        world.reserve(&spent, 0);
-        let decoded = Cardano.decode(&world.of(), &planned.unsigned).unwrap();
+        withdrawal.reserve(&spent, 0);
+        let decoded = Cardano.decode(&withdrawal.of(), &planned.unsigned).unwrap();
         assert_eq!(decoded.cost, planned.fee, "{amount}");
-        world.judge(planned.unsigned.clone()).unwrap();
+        withdrawal.judge(planned.unsigned.clone()).unwrap();
         let read = Transaction::parse(planned.unsigned.as_slice()).unwrap();
         let size = u64::try_from(planned.unsigned.as_slice().len()).unwrap();
         assert!(read.fee >= PER_BYTE * size + PER_TRANSACTION, "nodes would refuse it");
@@ -325,13 +331,13 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
 
 #[test]
 fn only_a_cold_wallets_transaction_may_never_expire() {
-    let (mut world, coins, _) = with_tokens();
-    world.reserve(&coins, 0);
-    let transaction = transaction(&world.of(), &coins, Some(&world.intent));
+    let (mut withdrawal, coins, _) = with_tokens();
+    withdrawal.reserve(&coins, 0);
+    let transaction = transaction(&withdrawal.of(), &coins, Some(&withdrawal.intent));
     let never = Bytes(Transaction { ttl: None, ..transaction }.unsigned().unwrap());
     for (tier, is_allowed) in [(Tier::Hot, false), (Tier::Warm, false), (Tier::Cold, true)] {
-        world.holding.tier = tier;
-        assert_eq!(world.judge(never.clone()).is_ok(), is_allowed, "{tier:?}");
+        withdrawal.holding.tier = tier;
+        assert_eq!(withdrawal.judge(never.clone()).is_ok(), is_allowed, "{tier:?}");
     }
 }
 
@@ -352,16 +358,16 @@ proptest! {
         changes in vec((any::<Index>(), any::<u8>()), 0..6),
         text in ".{0,60}",
     ) {
-        let (world, coins, _) = with_tokens();
-        let mut honest = unsigned(&world.of(), &coins, Some(&world.intent)).0;
+        let (withdrawal, coins, _) = with_tokens();
+        let mut honest = unsigned(&withdrawal.of(), &coins, Some(&withdrawal.intent)).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let bytes = Bytes(bytes);
-            let sender: Sender<'_> = world.of().sender();
-            let _ = (Cardano.decode(&world.of(), &bytes), Cardano.change(&world.of(), &bytes));
+            let sender: Sender<'_> = withdrawal.of().sender();
+            let _ = (Cardano.decode(&withdrawal.of(), &bytes), Cardano.change(&withdrawal.of(), &bytes));
             let _ = (Cardano.signatures(&bytes), Cardano.assemble(sender, &bytes, &[]));
         }
         for family in FAMILIES {

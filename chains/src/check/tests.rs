@@ -1,6 +1,6 @@
 //! Runs the same hostile cases for every network. Each family provides a valid payment.
 //!
-//! A [`World`] is a wallet with one approved payment. `judge` records some bytes as the payment's first attempt, as a
+//! An [`ApprovedWithdrawal`] is a wallet with one approved payment. `judge` records some bytes as the payment's first attempt, as a
 //! server would, and returns the answer of signers. They must refuse whatever isn't the approved payment.
 
 use super::{
@@ -60,7 +60,7 @@ fn id<T: FromStr<Err: Debug>>() -> T {
 }
 
 /// A wallet, and an approved payment without an attempt.
-pub(crate) struct World {
+pub(crate) struct ApprovedWithdrawal {
     pub(crate) holding: Holding,
     pub(crate) key: ActiveKey,
     transfer: Transfer,
@@ -115,7 +115,7 @@ fn coins() -> [Coin; 1] {
     [coin(1, 5_000_000)]
 }
 
-impl World {
+impl ApprovedWithdrawal {
     pub(crate) fn on(network: Network) -> Self {
         let deposits =
             |count| (0..count).map(|index| AddressPath { branch: Branch::Deposit, index });
@@ -156,10 +156,10 @@ impl World {
         };
         let intent = intent(network, stranger(network), PAID.into(), CAP.into());
         let transfer = Transfer::default();
-        let mut world = Self { holding, key, transfer, intent, tokens: Tokens::default() };
-        world.reserve(&coins(), NONCE);
-        world.approve();
-        world
+        let mut withdrawal = Self { holding, key, transfer, intent, tokens: Tokens::default() };
+        withdrawal.reserve(&coins(), NONCE);
+        withdrawal.approve();
+        withdrawal
     }
 
     fn approve(&mut self) {
@@ -292,12 +292,12 @@ impl World {
 
     /// A wallet for which a payment of item 7804 of a collection was approved.
     fn with_item(standard: &str, amount: u64) -> Self {
-        let mut world = Self::on(Network::ETHEREUM_DEV);
+        let mut withdrawal = Self::on(Network::ETHEREUM_DEV);
         let id = format!("{standard}:0xBC4CA0EdA7647A8aB7C2061c2E118A18a936f13D");
-        let bayc = world.admit("bayc", &id);
-        world.intent.asset = format!("{bayc}#7804").parse().unwrap();
-        world.intent.amount = sats(amount);
-        world
+        let bayc = withdrawal.admit("bayc", &id);
+        withdrawal.intent.asset = format!("{bayc}#7804").parse().unwrap();
+        withdrawal.intent.amount = sats(amount);
+        withdrawal
     }
 
     fn spend(
@@ -388,9 +388,9 @@ fn every_network_has_one_family() {
 #[test]
 fn an_approved_payment_is_permitted() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        let checked = world.judge(payment).unwrap();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let checked = withdrawal.judge(payment).unwrap();
         assert_eq!((checked.sign.len(), checked.exclusion.uses.len()), (1, 1), "{network}");
     }
 }
@@ -398,61 +398,61 @@ fn an_approved_payment_is_permitted() {
 #[test]
 fn a_payment_that_includes_the_fee_delivers_the_rest() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        (world.intent.amount, world.intent.includes_fee) = (sats(PAID + CAP), true);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        assert!(world.judge(payment.clone()).is_ok(), "{network}");
-        world.intent.includes_fee = false;
-        refused(world.judge(payment), Rule::SignerIntentMismatch);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        (withdrawal.intent.amount, withdrawal.intent.includes_fee) = (sats(PAID + CAP), true);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
+        withdrawal.intent.includes_fee = false;
+        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
     }
 }
 
 /// A payment to a contract may need more gas than one to an account.
 #[test]
 fn a_payment_may_use_as_much_gas_as_its_cap_covers() {
-    let mut world = World::on(Network::ETHEREUM_DEV);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let chain = ethereum::Chain::of(Network::ETHEREUM_DEV).unwrap();
-    let uncapped = Intent { fee_cap: Amount::new(u128::MAX), ..world.intent.clone() };
+    let uncapped = Intent { fee_cap: Amount::new(u128::MAX), ..withdrawal.intent.clone() };
     let pay = |limit| {
         let gas = Gas { limit, max_fee: 40, max_priority_fee: 2 };
         ethereum::build(chain, &uncapped, NONCE, gas).unwrap().to_bytes()
     };
-    world.judge(pay(CAP / 40)).unwrap();
-    refused(world.judge(pay(CAP / 40 + 1)), Rule::SignerIntentMismatch);
+    withdrawal.judge(pay(CAP / 40)).unwrap();
+    refused(withdrawal.judge(pay(CAP / 40 + 1)), Rule::SignerIntentMismatch);
 }
 
 #[test]
 fn only_the_tokens_contract_in_the_policy_can_be_called() {
     for network in Network::ALL.into_iter().filter(|network| network.namespace() == "eip155") {
-        let mut world = World::on(network);
-        let usdc = world.admit("usdc", "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359");
-        let other = world.admit("usdce", "erc20:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
-        let coins_alone = world.intent.clone();
-        world.intent.asset = usdc;
-        let approved = world.intent.clone();
-        let honest = world.payment(&approved, &[], NONCE);
-        let checked = world.judge(honest.clone()).unwrap();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let usdc = withdrawal.admit("usdc", "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359");
+        let other = withdrawal.admit("usdce", "erc20:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
+        let coins_alone = withdrawal.intent.clone();
+        withdrawal.intent.asset = usdc;
+        let approved = withdrawal.intent.clone();
+        let honest = withdrawal.payment(&approved, &[], NONCE);
+        let checked = withdrawal.judge(honest.clone()).unwrap();
         assert_eq!((checked.sign.len(), checked.exclusion.uses.len()), (1, 1), "{network}");
-        let own = world.holding.addresses.keys().next().cloned().unwrap();
+        let own = withdrawal.holding.addresses.keys().next().cloned().unwrap();
         for wrong in [
             coins_alone,
             Intent { asset: other, ..approved.clone() },
             Intent { amount: sats(PAID + 1), ..approved.clone() },
             Intent { amount: Amount::ZERO, destination: own, ..approved.clone() },
         ] {
-            let payment = world.payment(&wrong, &[], NONCE);
-            refused(world.judge(payment), Rule::SignerIntentMismatch);
+            let payment = withdrawal.payment(&wrong, &[], NONCE);
+            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
         }
         // The selector of `approve(address,uint256)`, which has the same arguments.
         let at = honest.0.windows(4).position(|four| four == [0xa9, 0x05, 0x9c, 0xbb]).unwrap();
         let mut approve = honest.clone();
         approve.0[at..at + 4].copy_from_slice(&[0x09, 0x5e, 0xa7, 0xb3]);
-        refused(world.judge(approve), Rule::SignerIntentMismatch);
-        world.intent.includes_fee = true;
-        refused(world.judge(honest.clone()), Rule::AmountInvalid);
-        world.intent.includes_fee = false;
-        world.tokens = Tokens::default();
-        refused(world.judge(honest), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(approve), Rule::SignerIntentMismatch);
+        withdrawal.intent.includes_fee = true;
+        refused(withdrawal.judge(honest.clone()), Rule::AmountInvalid);
+        withdrawal.intent.includes_fee = false;
+        withdrawal.tokens = Tokens::default();
+        refused(withdrawal.judge(honest), Rule::SignerIntentMismatch);
     }
 }
 
@@ -460,10 +460,10 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
 #[test]
 fn a_token_payment_counts_on_its_own_network_only() {
     let on = |network| {
-        let mut world = World::on(network);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
         let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
-        world.intent.asset = world.admit("usdc", id);
-        world
+        withdrawal.intent.asset = withdrawal.admit("usdc", id);
+        withdrawal
     };
     let polygon = on(Network::POLYGON);
     let payment = polygon.payment(&polygon.intent, &[], NONCE);
@@ -483,14 +483,14 @@ fn calling(honest: &Bytes, data: Vec<u8>) -> Bytes {
 #[test]
 fn an_item_is_paid_only_by_the_approved_safe_transfer() {
     for (standard, amount) in [("erc721", 1), ("erc1155", 5)] {
-        let mut world = World::with_item(standard, amount);
+        let mut withdrawal = ApprovedWithdrawal::with_item(standard, amount);
         let others = format!("{standard}:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
-        let others = world.admit("apes", &others);
-        let approved = world.intent.clone();
-        let own = world.holding.addresses.keys().next();
+        let others = withdrawal.admit("apes", &others);
+        let approved = withdrawal.intent.clone();
+        let own = withdrawal.holding.addresses.keys().next();
         let own = own.cloned().unwrap();
-        let honest = world.payment(&approved, &[], NONCE);
-        world.judge(honest.clone()).unwrap();
+        let honest = withdrawal.payment(&approved, &[], NONCE);
+        withdrawal.judge(honest.clone()).unwrap();
         let asset = |text: String| text.parse::<Asset>().unwrap();
         for wrong in [
             Intent {
@@ -500,8 +500,8 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             Intent { asset: asset(format!("{others}#7804")), ..approved.clone() },
             Intent { destination: own, ..approved.clone() },
         ] {
-            let payment = world.payment(&wrong, &[], NONCE);
-            refused(world.judge(payment), Rule::SignerIntentMismatch);
+            let payment = withdrawal.payment(&wrong, &[], NONCE);
+            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
         }
         let input = TxEip1559::decode(&mut &honest.0[1..]).unwrap().input.to_vec();
         let arguments: Vec<&[u8]> = input[4..].chunks(32).collect();
@@ -526,7 +526,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("longer", [input.as_slice(), &[0]].concat()),
             ("a second encoding", with_more_before_address),
         ] {
-            let result = world.judge(calling(&honest, data));
+            let result = withdrawal.judge(calling(&honest, data));
             assert_eq!(result.unwrap_err().rule, Rule::SignerIntentMismatch, "{standard}: {what}");
         }
     }
@@ -535,36 +535,38 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
 #[test]
 fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        world.judge(payment).unwrap();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        withdrawal.judge(payment).unwrap();
         // The log claims that the stranger's address belongs to the receiving wallet.
-        let mut holding = world.holding.clone();
-        let to = world.intent.destination.clone();
+        let mut holding = withdrawal.holding.clone();
+        let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
         holding.addresses.insert(to, DerivedAddress { path, account: None });
-        let receiver = Some(Context { holding: &holding, ..world.of() });
-        let attempts = world.transfer.attempts().unwrap();
+        let receiver = Some(Context { holding: &holding, ..withdrawal.of() });
+        let attempts = withdrawal.transfer.attempts().unwrap();
         let cancellation_cap = Amount::ZERO;
-        let case = TransferContext { attempts, wallet: world.of(), receiver, cancellation_cap };
+        let case =
+            TransferContext { attempts, wallet: withdrawal.of(), receiver, cancellation_cap };
         refused(check(&case, NOW), Rule::SignerAddress);
     }
 }
 
 #[test]
 fn a_changed_byte_never_changes_the_payment_unnoticed() {
-    let items = [World::with_item("erc721", 1), World::with_item("erc1155", 5)];
-    for mut world in Network::ALL.map(World::on).into_iter().chain(items) {
-        let network = world.holding.network;
-        let payment = world.payment(&world.intent, &coins(), NONCE);
+    let items =
+        [ApprovedWithdrawal::with_item("erc721", 1), ApprovedWithdrawal::with_item("erc1155", 5)];
+    for mut withdrawal in Network::ALL.map(ApprovedWithdrawal::on).into_iter().chain(items) {
+        let network = withdrawal.holding.network;
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let family = family(network).unwrap();
-        let honest = family.decode(&world.of(), &payment).unwrap();
+        let honest = family.decode(&withdrawal.of(), &payment).unwrap();
         for at in 0..payment.0.len() {
             for flipped in [0x01, 0x80, 0xff] {
                 let mut changed = payment.clone();
                 changed.0[at] ^= flipped;
-                if world.judge(changed.clone()).is_ok() {
-                    let decoded = family.decode(&world.of(), &changed).unwrap();
+                if withdrawal.judge(changed.clone()).is_ok() {
+                    let decoded = family.decode(&withdrawal.of(), &changed).unwrap();
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
                     // Where transactions share nothing, each uses only itself.
                     let is_alone = network.funds() == FundsModel::Expiring;
@@ -572,38 +574,41 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                 }
             }
             let cut = Bytes(payment.0[..at].to_vec());
-            refused(world.judge(cut), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(cut), Rule::SignerIntentMismatch);
         }
         let mut longer = payment.clone();
         longer.0.push(0);
-        refused(world.judge(longer), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(longer), Rule::SignerIntentMismatch);
     }
 }
 
 #[test]
 fn a_payment_that_differs_from_what_was_approved_is_refused() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let approved = world.intent.clone();
-        let own =
-            key_address(&world.key, network, AddressPath { branch: Branch::Deposit, index: 0 });
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let approved = withdrawal.intent.clone();
+        let own = key_address(
+            &withdrawal.key,
+            network,
+            AddressPath { branch: Branch::Deposit, index: 0 },
+        );
         for wrong in [
             Intent { destination: own.unwrap(), ..approved.clone() },
             Intent { amount: sats(PAID + 1), ..approved.clone() },
             Intent { amount: sats(PAID - 1), ..approved.clone() },
         ] {
-            let payment = world.payment(&wrong, &coins(), NONCE);
-            refused(world.judge(payment), Rule::SignerIntentMismatch);
+            let payment = withdrawal.payment(&wrong, &coins(), NONCE);
+            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
         }
         // The log has another fee.
-        let payment = world.payment(&approved, &coins(), NONCE);
-        refused(world.judge_for(payment.clone(), -1), Rule::SignerIntentMismatch);
+        let payment = withdrawal.payment(&approved, &coins(), NONCE);
+        refused(withdrawal.judge_for(payment.clone(), -1), Rule::SignerIntentMismatch);
         if network.caps_costs() {
-            refused(world.judge_for(payment.clone(), 1), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge_for(payment.clone(), 1), Rule::SignerIntentMismatch);
         }
         // The fee is above the approved cap.
-        world.intent.fee_cap = Amount::new(1);
-        refused(world.judge(payment), Rule::SignerIntentMismatch);
+        withdrawal.intent.fee_cap = Amount::new(1);
+        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
     }
 }
 
@@ -612,12 +617,12 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
 #[test]
 fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        let cost = world.attempt(payment.clone()).fee.units();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(CAP) - i128::try_from(cost).unwrap();
-        assert_eq!(world.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
-        refused(world.judge_for(payment, room + 1), Rule::SignerIntentMismatch);
+        assert_eq!(withdrawal.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
+        refused(withdrawal.judge_for(payment, room + 1), Rule::SignerIntentMismatch);
     }
 }
 
@@ -625,37 +630,37 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
 #[test]
 fn a_destination_in_another_spelling_is_refused() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        let other = world.intent.destination.as_str().to_uppercase().replace("0X", "0x");
-        world.intent.destination = other.parse().unwrap();
-        refused(world.judge(payment), Rule::SignerIntentMismatch);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let other = withdrawal.intent.destination.as_str().to_uppercase().replace("0X", "0x");
+        withdrawal.intent.destination = other.parse().unwrap();
+        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
     }
 }
 
 #[test]
 fn a_payment_from_unreserved_funds_is_refused() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &[coin(2, 5_000_000)], OTHER_NONCE);
-        refused(world.judge(payment), Rule::SignerIntentMismatch);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &[coin(2, 5_000_000)], OTHER_NONCE);
+        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
         // The amount of the UTXO differs from the log's, or the reservation of the account is below
         // the payment.
-        let honest = world.payment(&world.intent, &coins(), NONCE);
-        world.reserve(&[coin(1, 5_000_001)], NONCE);
-        if let Funds::Balance(balance) = &mut world.holding.funds {
-            let id = world.intent.transfer;
+        let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        withdrawal.reserve(&[coin(1, 5_000_001)], NONCE);
+        if let Funds::Balance(balance) = &mut withdrawal.holding.funds {
+            let id = withdrawal.intent.transfer;
             let reserved = balance.reserved.get_mut(&id).unwrap();
             reserved.sums = native(network, PAID);
         }
-        refused(world.judge(honest), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(honest), Rule::SignerIntentMismatch);
     }
 }
 
 #[test]
 fn a_payment_on_another_network_is_refused() {
     for network in Network::ALL {
-        let mut world = World::on(network);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
         // Bitcoin transactions don't contain their network, so the log has other UTXOs instead.
         // Solana's name a recent block.
         let is_alike = |other: &Network| {
@@ -663,9 +668,9 @@ fn a_payment_on_another_network_is_refused() {
         };
         let others = Network::ALL.into_iter().filter(|other| *other != network);
         for other in others.filter(|other| !is_alike(other)) {
-            let other_world = World::on(other);
-            let payment = other_world.payment(&other_world.intent, &coins(), NONCE);
-            refused(world.judge(payment), Rule::SignerIntentMismatch);
+            let other_withdrawal = ApprovedWithdrawal::on(other);
+            let payment = other_withdrawal.payment(&other_withdrawal.intent, &coins(), NONCE);
+            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
         }
     }
 }
@@ -673,21 +678,21 @@ fn a_payment_on_another_network_is_refused() {
 #[test]
 fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let derived = DerivedAddress { path: CHANGE, account: None };
-        world.holding.addresses.insert(stranger(network), derived);
-        assert!(world.judge(payment).is_ok(), "it still counts as a payment");
-        let nothing = Intent { amount: Amount::ZERO, ..world.intent.clone() };
+        withdrawal.holding.addresses.insert(stranger(network), derived);
+        assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
+        let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
         if network.funds() == FundsModel::Nonces {
-            let unsigned = world.payment(&nothing, &coins(), NONCE);
-            world.approve();
-            let attempt = world.attempt(unsigned);
-            world.record(AttemptAuthorised { attempt: 1, ..attempt.clone() });
+            let unsigned = withdrawal.payment(&nothing, &coins(), NONCE);
+            withdrawal.approve();
+            let attempt = withdrawal.attempt(unsigned);
+            withdrawal.record(AttemptAuthorised { attempt: 1, ..attempt.clone() });
             let returns = ReturnPurpose::Cancellation;
             let attempt = AttemptAuthorised { attempt: 2, ..attempt };
-            world.record(ReturnAuthorised { returns, attempt });
-            refused(world.check(), Rule::SignerIntentMismatch);
+            withdrawal.record(ReturnAuthorised { returns, attempt });
+            refused(withdrawal.check(), Rule::SignerIntentMismatch);
         }
     }
 }
@@ -696,46 +701,50 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
 #[test]
 fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let network = Network::ETHEREUM_DEV;
-    let mut world = World::on(network);
-    world.key = key(Protocol::Dkls23Secp256k1);
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    withdrawal.key = key(Protocol::Dkls23Secp256k1);
     let client = AddressPath::deposit(1);
-    let payment = world.payment(&world.intent, &coins(), NONCE);
-    let own = world.judge(payment.clone()).unwrap();
+    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let own = withdrawal.judge(payment.clone()).unwrap();
     let hash = own.sign[0].hash().unwrap();
     assert_eq!(own.sign[0].path, None);
-    world.case().assemble(&[sign(hash)]).unwrap();
-    let clients = world.judge_move(client, payment).unwrap();
+    withdrawal.case().assemble(&[sign(hash)]).unwrap();
+    let clients = withdrawal.judge_move(client, payment).unwrap();
     assert_eq!(clients.sign[0].path, Some(client.into()));
-    assert!(world.case().assemble(&[sign(hash)]).is_err(), "the key itself has another address");
+    assert!(
+        withdrawal.case().assemble(&[sign(hash)]).is_err(),
+        "the key itself has another address"
+    );
 }
 
 #[test]
 fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
     let network = Network::LITECOIN_REGTEST;
-    let mut world = World::on(network);
-    let honest = world.payment(&world.intent, &coins(), NONCE);
-    let destination = key_address(&world.key, network, CHANGE).unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let destination = key_address(&withdrawal.key, network, CHANGE).unwrap();
     let amount = sats(5_000_000);
-    world.intent = Intent { destination, amount, includes_fee: true, ..world.intent.clone() };
-    let joins = world.payment(&world.intent, &coins(), NONCE);
-    assert!(world.judge_move(AddressPath::OWN, joins.clone()).is_ok());
-    refused(world.judge_move(AddressPath::OWN, honest), Rule::SignerIntentMismatch);
-    refused(world.judge(joins), Rule::SignerIntentMismatch);
+    withdrawal.intent =
+        Intent { destination, amount, includes_fee: true, ..withdrawal.intent.clone() };
+    let joins = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    assert!(withdrawal.judge_move(AddressPath::OWN, joins.clone()).is_ok());
+    refused(withdrawal.judge_move(AddressPath::OWN, honest), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(joins), Rule::SignerIntentMismatch);
 }
 
 #[test]
 fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
     for network in Network::ALL {
-        let mut world = World::on(network);
-        let first = world.payment(&world.intent, &coins(), NONCE);
-        world.judge(first).unwrap();
-        world.sign();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let first = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        withdrawal.judge(first).unwrap();
+        withdrawal.sign();
         // A damaged or forged log reserves other funds for the same transfer.
         let others = [coin(2, 5_000_000)];
-        world.reserve(&others, OTHER_NONCE);
-        let second = world.payment(&world.intent, &others, OTHER_NONCE);
-        let attempt = world.attempt(second);
-        world.record(attempt);
+        withdrawal.reserve(&others, OTHER_NONCE);
+        let second = withdrawal.payment(&withdrawal.intent, &others, OTHER_NONCE);
+        let attempt = withdrawal.attempt(second);
+        withdrawal.record(attempt);
         let rule = match network.funds() {
             // What the first attempt spends is only in the reservation.
             FundsModel::Outputs if network.has_tokens() => Rule::SignerIntentMismatch,
@@ -745,7 +754,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
                 Rule::SignerIntentMismatch
             }
         };
-        refused(world.check(), rule);
+        refused(withdrawal.check(), rule);
     }
 }
 
@@ -754,28 +763,30 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
 #[test]
 fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     let hours = |count: u64| NOW.plus_seconds(3_600 * count);
-    let pay = |world: &World, count| tron::tests::until(&world.of(), &world.intent, hours(count));
+    let pay = |withdrawal: &ApprovedWithdrawal, count| {
+        tron::tests::until(&withdrawal.of(), &withdrawal.intent, hours(count))
+    };
     for is_signed in [false, true] {
-        let mut world = World::on(Network::TRON);
-        let first = pay(&world, 1);
-        world.judge(first).unwrap();
-        assert_eq!(world.case().next_at(), Ok(Some(hours(1).plus_seconds(600))));
+        let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+        let first = pay(&withdrawal, 1);
+        withdrawal.judge(first).unwrap();
+        assert_eq!(withdrawal.case().next_at(), Ok(Some(hours(1).plus_seconds(600))));
         if is_signed {
-            world.sign();
+            withdrawal.sign();
         }
-        let second = world.attempt(pay(&world, 5));
-        world.record(second);
+        let second = withdrawal.attempt(pay(&withdrawal, 5));
+        withdrawal.record(second);
         let after = |seconds| {
-            let result = check(&world.case(), hours(1).plus_seconds(seconds));
+            let result = check(&withdrawal.case(), hours(1).plus_seconds(seconds));
             result.map(drop).map_err(|refusal| refusal.rule)
         };
         assert_eq!([after(599), after(600)], [Err(Rule::TimeLock), Ok(())]);
     }
-    let mut world = World::on(Network::TRON);
-    let day = pay(&world, 24);
-    let longer = pay(&world, 25);
-    world.judge(day).unwrap();
-    refused(world.judge(longer), Rule::SignerIntentMismatch);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+    let day = pay(&withdrawal, 24);
+    let longer = pay(&withdrawal, 25);
+    withdrawal.judge(day).unwrap();
+    refused(withdrawal.judge(longer), Rule::SignerIntentMismatch);
 }
 
 /// A transaction that fails there costs its fee, and the next one can still pay. So a server could have one after
@@ -784,13 +795,14 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
 fn attempts_that_can_each_cost_their_fee_share_the_cap() {
     let later = NOW.plus_seconds(7_200);
     for network in [Network::SOLANA, Network::TRON] {
-        let mut world = World::on(network);
+        let mut withdrawal = ApprovedWithdrawal::on(network);
         if network == Network::TRON {
-            world.intent.asset = world.admit("usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
+            withdrawal.intent.asset =
+                withdrawal.admit("usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
         }
-        let first = world.payment(&world.intent, &coins(), NONCE);
+        let first = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let second = if network == Network::TRON {
-            tron::tests::until(&world.of(), &world.intent, later)
+            tron::tests::until(&withdrawal.of(), &withdrawal.intent, later)
         } else {
             // It names another block.
             let at = first.0.windows(32).position(|hash| hash == [9; 32]).unwrap();
@@ -798,18 +810,18 @@ fn attempts_that_can_each_cost_their_fee_share_the_cap() {
             second.0[at] = 8;
             second
         };
-        let decoded = family(network).unwrap().decode(&world.of(), &first).unwrap();
+        let decoded = family(network).unwrap().decode(&withdrawal.of(), &first).unwrap();
         assert!(!decoded.lost_if_failed.is_zero(), "{network}");
         let total_cost = decoded.cost.checked_add(decoded.lost_if_failed).unwrap();
         for (fee_cap, is_allowed) in
             [(total_cost, true), (Amount::new(total_cost.units() - 1), false)]
         {
-            world.intent.fee_cap = fee_cap;
-            world.judge(first.clone()).unwrap();
-            world.sign();
-            let attempt = world.attempt(second.clone());
-            world.record(attempt);
-            assert_eq!(check(&world.case(), later).is_ok(), is_allowed, "{network}");
+            withdrawal.intent.fee_cap = fee_cap;
+            withdrawal.judge(first.clone()).unwrap();
+            withdrawal.sign();
+            let attempt = withdrawal.attempt(second.clone());
+            withdrawal.record(attempt);
+            assert_eq!(check(&withdrawal.case(), later).is_ok(), is_allowed, "{network}");
         }
     }
 }
@@ -820,83 +832,84 @@ fn a_cancellation_must_return_everything() {
     let expires =
         |network: &Network| matches!(network.funds(), FundsModel::Expiring | FundsModel::Pooled);
     for network in Network::ALL.into_iter().filter(|network| !expires(network)) {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        world.judge(payment.clone()).unwrap();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        withdrawal.judge(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::of(network) {
             let bid = Bid { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
-            let key = |path| world.key_at(path);
+            let key = |path| withdrawal.key_at(path);
             cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Outputs {
-            cardano::tests::unsigned(&world.of(), &coins(), None)
+            cardano::tests::unsigned(&withdrawal.of(), &coins(), None)
         } else if network.funds() == FundsModel::Plain {
-            solana::tests::unsigned(&world.of(), None)
+            solana::tests::unsigned(&withdrawal.of(), None)
         } else if network.namespace() == "starknet" {
-            starknet::tests::unsigned(&world.of(), None, NONCE)
+            starknet::tests::unsigned(&withdrawal.of(), None, NONCE)
         } else {
-            let (own, _) = world.holding.addresses.first_key_value().unwrap();
+            let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
             let gas = Gas { limit: MIN_GAS, max_fee: 45, max_priority_fee: 3 };
             let chain = ethereum::Chain::of(network).unwrap();
             ethereum::cancel(chain, own, NONCE, gas).unwrap().to_bytes()
         };
-        let cancellation = world.attempt(unsigned);
-        let before = world.transfer.clone();
+        let cancellation = withdrawal.attempt(unsigned);
+        let before = withdrawal.transfer.clone();
         let returns = ReturnPurpose::Cancellation;
-        world.record(ReturnAuthorised { returns, attempt: cancellation.clone() });
-        assert!(world.check().is_ok(), "{network}");
+        withdrawal.record(ReturnAuthorised { returns, attempt: cancellation.clone() });
+        assert!(withdrawal.check().is_ok(), "{network}");
         // A cancellation is not the approved payment, and a payment is not a cancellation.
-        world.transfer = before.clone();
-        world.record(cancellation);
-        refused(world.check(), Rule::SignerIntentMismatch);
-        world.transfer = before;
-        let attempt = world.attempt(payment);
-        world.record(ReturnAuthorised { returns, attempt });
-        refused(world.check(), Rule::SignerIntentMismatch);
+        withdrawal.transfer = before.clone();
+        withdrawal.record(cancellation);
+        refused(withdrawal.check(), Rule::SignerIntentMismatch);
+        withdrawal.transfer = before;
+        let attempt = withdrawal.attempt(payment);
+        withdrawal.record(ReturnAuthorised { returns, attempt });
+        refused(withdrawal.check(), Rule::SignerIntentMismatch);
     }
 }
 
 /// Nodes of Bitcoin Cash don't replace transactions, and miners look at each transaction's own fee.
 #[test]
 fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
-    let mut world = World::on(Network::BITCOIN_CASH);
-    let payment = world.payment(&world.intent, &coins(), NONCE);
-    world.judge(payment).unwrap();
-    world.sign();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::BITCOIN_CASH);
+    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    withdrawal.judge(payment).unwrap();
+    withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
     let quote = Quote::new(&bitcoin::Quote { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
-        let attempts = world.transfer.attempts().unwrap();
-        planner.replace(&world.of(), &Stuck { attempts, returns, cap: sats(CAP) }, &quote)
+        let attempts = withdrawal.transfer.attempts().unwrap();
+        planner.replace(&withdrawal.of(), &Stuck { attempts, returns, cap: sats(CAP) }, &quote)
     };
     for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
     }
     let cancellation = next(Some(ReturnPurpose::Cancellation)).unwrap();
-    let decoded = planner.decode(&world.of(), &cancellation.unsigned).unwrap();
+    let decoded = planner.decode(&withdrawal.of(), &cancellation.unsigned).unwrap();
     assert!(decoded.payments.is_empty());
 }
 
 #[test]
 fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let network = Network::ETHEREUM_DEV;
-    let mut world = World::on(network);
-    let payment = world.payment(&world.intent, &coins(), NONCE);
-    world.judge(payment).unwrap();
-    let (own, _) = world.holding.addresses.first_key_value().unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    withdrawal.judge(payment).unwrap();
+    let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
     let gas = Gas { limit: MIN_GAS, max_fee: 200, max_priority_fee: 3 };
     let unsigned =
         ethereum::cancel(ethereum::Chain::of(network).unwrap(), own, NONCE, gas).unwrap();
-    let attempt = world.attempt(unsigned.to_bytes());
-    world.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
-    refused(world.check(), Rule::SignerIntentMismatch);
-    let attempts = world.transfer.attempts().unwrap();
+    let attempt = withdrawal.attempt(unsigned.to_bytes());
+    withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
+    refused(withdrawal.check(), Rule::SignerIntentMismatch);
+    let attempts = withdrawal.transfer.attempts().unwrap();
     let cancellation_cap = sats(3 * CAP);
-    let case = TransferContext { attempts, wallet: world.of(), receiver: None, cancellation_cap };
+    let case =
+        TransferContext { attempts, wallet: withdrawal.of(), receiver: None, cancellation_cap };
     let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
     // A policy with a lower cap doesn't affect what is already signed.
     let signed = case.assemble(&[sign(hash)]).unwrap();
-    world.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
-    check_attempt(&world.case(), 2, NOW).unwrap();
+    withdrawal.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
+    check_attempt(&withdrawal.case(), 2, NOW).unwrap();
 }
 
 /// Both share the fee cap.
@@ -904,57 +917,63 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
 fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
     let chain = bitcoin::Chain::of(network).unwrap();
-    let mut world = World::on(network);
-    let first = world.spend(chain, &world.intent, &coins());
-    world.judge(first.to_bytes()).unwrap();
-    world.sign();
+    let mut withdrawal = ApprovedWithdrawal::on(network);
+    let first = withdrawal.spend(chain, &withdrawal.intent, &coins());
+    withdrawal.judge(first.to_bytes()).unwrap();
+    withdrawal.sign();
     let bid = Bid { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
-    let child_of = |world: &World, parent: &bitcoin::UnsignedTx, bid| {
-        child(parent, &|a| world.of().path_of(a), CHANGE, |path| world.key_at(path), bid).unwrap()
+    let child_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bid| {
+        child(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bid)
+            .unwrap()
     };
-    let first_child = child_of(&world, &first, bid);
-    let judge_child = |world: &mut World, parent, unsigned: &bitcoin::UnsignedTx| {
-        let before = world.transfer.clone();
-        let attempt = world.attempt(unsigned.to_bytes());
-        world.record(ReturnAuthorised { returns: ReturnPurpose::Child { parent }, attempt });
-        let result = world.check();
-        let after = std::mem::replace(&mut world.transfer, before);
+    let first_child = child_of(&withdrawal, &first, bid);
+    let judge_child = |withdrawal: &mut ApprovedWithdrawal,
+                       parent,
+                       unsigned: &bitcoin::UnsignedTx| {
+        let before = withdrawal.transfer.clone();
+        let attempt = withdrawal.attempt(unsigned.to_bytes());
+        withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Child { parent }, attempt });
+        let result = withdrawal.check();
+        let after = std::mem::replace(&mut withdrawal.transfer, before);
         (result, after)
     };
-    let (result, after) = judge_child(&mut world, 1, &first_child);
+    let (result, after) = judge_child(&mut withdrawal, 1, &first_child);
     let uses = result.unwrap().exclusion.uses;
-    assert!(uses.iter().eq(&world.judge_uses(&first)), "a child counts with its parent's coins");
+    assert!(
+        uses.iter().eq(&withdrawal.judge_uses(&first)),
+        "a child counts with its parent's coins"
+    );
     // The parent doesn't exist, or a cancellation is the parent.
-    refused(judge_child(&mut world, 2, &first_child).0, Rule::SignerIntentMismatch);
-    world.transfer = after;
+    refused(judge_child(&mut withdrawal, 2, &first_child).0, Rule::SignerIntentMismatch);
+    withdrawal.transfer = after;
     // Another payment excludes neither the first attempt nor its child.
-    let reserved = world.holding.clone();
+    let reserved = withdrawal.holding.clone();
     let others = [coin(2, 5_000_000)];
-    world.reserve(&others, 0);
-    let before = world.transfer.clone();
-    let another = world.spend(chain, &world.intent, &others);
-    let attempt = world.attempt(another.to_bytes());
-    world.record(attempt);
-    refused(world.check(), Rule::SignerAttemptConsumed);
-    (world.transfer, world.holding) = (before, reserved);
+    withdrawal.reserve(&others, 0);
+    let before = withdrawal.transfer.clone();
+    let another = withdrawal.spend(chain, &withdrawal.intent, &others);
+    let attempt = withdrawal.attempt(another.to_bytes());
+    withdrawal.record(attempt);
+    refused(withdrawal.check(), Rule::SignerAttemptConsumed);
+    (withdrawal.transfer, withdrawal.holding) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
     let higher = Bid { replaced: Some(first_child.fee().unwrap()), ..bid };
-    let second_child = child_of(&world, &first, higher);
-    assert!(judge_child(&mut world, 1, &second_child).0.is_ok());
+    let second_child = child_of(&withdrawal, &first, higher);
+    assert!(judge_child(&mut withdrawal, 1, &second_child).0.is_ok());
     let dearer = Bid { rate: SatPerKvb(20_000), cap: sats(CAP), replaced: first.fee().ok() };
-    let second = replace(&first, &|a| world.of().path_of(a), false, dearer).unwrap();
-    let attempt = world.attempt(second.to_bytes());
-    world.record(attempt);
-    assert!(world.check().is_ok(), "a replacement excludes the first attempt and its child");
-    let number = world.transfer.attempts().unwrap().current.attempt;
-    world.sign();
-    let of_second = child_of(&world, &second, higher);
-    assert!(judge_child(&mut world, number, &of_second).0.is_ok());
-    refused(judge_child(&mut world, 1, &of_second).0, Rule::SignerIntentMismatch);
+    let second = replace(&first, &|a| withdrawal.of().path_of(a), false, dearer).unwrap();
+    let attempt = withdrawal.attempt(second.to_bytes());
+    withdrawal.record(attempt);
+    assert!(withdrawal.check().is_ok(), "a replacement excludes the first attempt and its child");
+    let number = withdrawal.transfer.attempts().unwrap().current.attempt;
+    withdrawal.sign();
+    let of_second = child_of(&withdrawal, &second, higher);
+    assert!(judge_child(&mut withdrawal, number, &of_second).0.is_ok());
+    refused(judge_child(&mut withdrawal, 1, &of_second).0, Rule::SignerIntentMismatch);
     // The fees of child and parent together exceed the cap.
-    let Transfer::Signed(attempts) = &mut world.transfer else { panic!("not signed") };
+    let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.fee_cap = second.fee().unwrap();
-    refused(judge_child(&mut world, number, &of_second).0, Rule::SignerIntentMismatch);
+    refused(judge_child(&mut withdrawal, number, &of_second).0, Rule::SignerIntentMismatch);
 }
 
 /// The key whose public half is [`KEY`] is 1. RFC 6979, low s.
@@ -973,57 +992,58 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
         network.signs() == SignatureKind::Ecdsa && network.funds() != FundsModel::Outputs
     };
     for network in Network::ALL.into_iter().filter(has_accounts) {
-        let mut world = World::on(network);
-        let payment = world.payment(&world.intent, &coins(), NONCE);
-        let hash = world.judge(payment).unwrap().sign[0].hash().unwrap();
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let hash = withdrawal.judge(payment).unwrap().sign[0].hash().unwrap();
         let honest = sign(hash);
-        assert!(world.case().assemble(&[honest]).is_ok(), "{network}");
+        assert!(withdrawal.case().assemble(&[honest]).is_ok(), "{network}");
         let (r, s) = Signature::from_slice(&honest).unwrap().split_scalars();
         let high = Signature::from_scalars(r, -s).unwrap().to_bytes().into();
         let stranger = SigningKey::from_slice(&[2; 32]).unwrap();
         let strangers: Signature = stranger.sign_prehash(&hash).unwrap();
         let strangers = strangers.normalize_s().unwrap_or(strangers).to_bytes().into();
         for wrong in [high, strangers, sign([7; 32])] {
-            assert!(world.case().assemble(&[wrong]).is_err(), "{network}");
+            assert!(withdrawal.case().assemble(&[wrong]).is_err(), "{network}");
         }
     }
 }
 
 #[test]
 fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
-    let mut world = World::on(Network::ETHEREUM_DEV);
-    let complete = |world: &World, attempt| {
-        check_attempt(&world.case(), attempt, NOW).map_err(|refusal| refusal.rule)
+    let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
+    let complete = |withdrawal: &ApprovedWithdrawal, attempt| {
+        check_attempt(&withdrawal.case(), attempt, NOW).map_err(|refusal| refusal.rule)
     };
-    let twice = Intent { amount: sats(2 * PAID), ..world.intent.clone() };
+    let twice = Intent { amount: sats(2 * PAID), ..withdrawal.intent.clone() };
     // The second transaction has valid signatures too, but makes the payment of another transfer.
     for (paid, expected) in
-        [(world.intent.clone(), Ok(())), (twice, Err(Rule::SignerIntentMismatch))]
+        [(withdrawal.intent.clone(), Ok(())), (twice, Err(Rule::SignerIntentMismatch))]
     {
-        let payment = world.payment(&paid, &coins(), NONCE);
-        let decoded = family(Network::ETHEREUM_DEV).unwrap().decode(&world.of(), &payment).unwrap();
-        drop(world.judge(payment));
-        let signed = world.case().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
+        let payment = withdrawal.payment(&paid, &coins(), NONCE);
+        let decoded =
+            family(Network::ETHEREUM_DEV).unwrap().decode(&withdrawal.of(), &payment).unwrap();
+        drop(withdrawal.judge(payment));
+        let signed = withdrawal.case().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
         let signed = AttemptSigned { attempt: 1, raw: signed.raw, transaction: signed.id };
-        let before = world.transfer.clone();
-        world.record(signed.clone());
-        assert_eq!(complete(&world, 1), expected);
-        assert_eq!(complete(&world, 2), Err(Rule::SignerIntentMismatch));
+        let before = withdrawal.transfer.clone();
+        withdrawal.record(signed.clone());
+        assert_eq!(complete(&withdrawal, 1), expected);
+        assert_eq!(complete(&withdrawal, 2), Err(Rule::SignerIntentMismatch));
         for wrong in [
             AttemptSigned { raw: Bytes::default(), ..signed.clone() },
             AttemptSigned { transaction: String::new(), ..signed },
         ] {
-            world.transfer = before.clone();
-            world.record(wrong);
-            assert_eq!(complete(&world, 1), Err(Rule::SignerIntentMismatch));
+            withdrawal.transfer = before.clone();
+            withdrawal.record(wrong);
+            assert_eq!(complete(&withdrawal, 1), Err(Rule::SignerIntentMismatch));
         }
     }
 }
 
 #[test]
 fn only_what_the_signed_transaction_returns_is_change() {
-    let mut world = World::on(Network::LITECOIN_REGTEST);
-    let signed = world.record_payment();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
+    let signed = withdrawal.record_payment();
     let transaction = signed.compute_txid().to_string();
     let output = |vout: u32| {
         let amount = signed.output[vout as usize].value.to_sat();
@@ -1034,7 +1054,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
     let judge =
-        |coins: &[Coin]| check_change(&world.case(), 1, coins).map_err(|refusal| refusal.rule);
+        |coins: &[Coin]| check_change(&withdrawal.case(), 1, coins).map_err(|refusal| refusal.rule);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(judge(&[]), Err(Rule::SignerIntentMismatch), "signers would never spend it");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
@@ -1046,23 +1066,23 @@ fn only_what_the_signed_transaction_returns_is_change() {
     ] {
         assert_eq!(judge(&[change.clone(), invented]), Err(Rule::SignerIntentMismatch));
     }
-    let unsigned = check_change(&world.case(), 2, &[change]);
+    let unsigned = check_change(&withdrawal.case(), 2, &[change]);
     assert_eq!(unsigned.unwrap_err().rule, Rule::SignerIntentMismatch);
 }
 
 #[test]
 fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
-    let mut world = World::on(Network::LITECOIN_REGTEST);
-    let outputs = world.record_payment().output;
+    let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
+    let outputs = withdrawal.record_payment().output;
     let destination = DerivedAddress { path: bitcoin::CHANGE, account: None };
-    let addresses = [(world.intent.destination.clone(), destination)].into_iter().collect();
-    let holding = Holding { addresses, ..world.holding.clone() };
+    let addresses = [(withdrawal.intent.destination.clone(), destination)].into_iter().collect();
+    let holding = Holding { addresses, ..withdrawal.holding.clone() };
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
-    let Transfer::Signed(attempts) = &mut world.transfer else { panic!("not signed") };
+    let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal =
         Some(Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
-    let receiver = Some(Context { holding: &holding, ..world.of() });
-    let case = TransferContext { receiver, ..world.case() };
+    let receiver = Some(Context { holding: &holding, ..withdrawal.of() });
+    let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
     let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.rule);
     assert_eq!(outputs.len(), 2);
@@ -1074,7 +1094,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     assert_eq!(judge(2), Err(Rule::SignerIntentMismatch));
 }
 
-impl World {
+impl ApprovedWithdrawal {
     fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<SingleUse> {
         let family = family(self.holding.network).unwrap();
         let decoded = family.decode(&self.of(), &unsigned.to_bytes()).unwrap();
@@ -1083,22 +1103,22 @@ impl World {
 }
 
 /// Plans a batch, and records it as if the batch's members were `approved`.
-fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> World {
-    let mut world = World::on(network);
+fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithdrawal {
+    let mut withdrawal = ApprovedWithdrawal::on(network);
     let coins = [coin(1, 50_000_000)];
     let free = serde_json::from_value(serde_json::json!(coins)).unwrap();
-    world.reserve(&coins, NONCE);
+    withdrawal.reserve(&coins, NONCE);
     let formed = |amounts: &[u64]| {
         let destination = stranger(network);
         let payout = |units: &u64| {
             let destination = destination.clone();
             BatchPayout { transfer: id(), account: id(), destination, amount: sats(*units) }
         };
-        let intent = Intent { amount: sats(amounts.iter().sum()), ..world.intent.clone() };
+        let intent = Intent { amount: sats(amounts.iter().sum()), ..withdrawal.intent.clone() };
         BatchFormed { intent, payouts: amounts.iter().map(payout).collect() }
     };
     let payer = Payer {
-        key: world.key.clone(),
+        key: withdrawal.key.clone(),
         tier: Tier::Hot,
         funds: Funds::Coins(Coins { free, ..Coins::default() }),
         total: Sums::new(),
@@ -1114,10 +1134,10 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> World {
     let planned =
         crate::planner(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &quote);
     let approved = formed(approved);
-    world.transfer = Transfer::default();
-    world.record(approved);
-    world.record(world.attempt(planned.unwrap().0.unsigned));
-    world
+    withdrawal.transfer = Transfer::default();
+    withdrawal.record(approved);
+    withdrawal.record(withdrawal.attempt(planned.unwrap().0.unsigned));
+    withdrawal
 }
 
 #[test]
@@ -1138,10 +1158,10 @@ fn a_batch_has_exactly_one_output_for_each_member() {
 
 #[test]
 fn the_cancellation_of_a_batch_must_have_change() {
-    let mut world = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
-    let attempt = AttemptAuthorised { attempt: 2, ..world.attempts().current.clone() };
-    world.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
+    let mut withdrawal = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
+    let attempt = AttemptAuthorised { attempt: 2, ..withdrawal.attempts().current.clone() };
+    withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
     let takes = [(SingleUse::Output(coin(1, 900).outpoint), sats(900))].into();
-    check_leaves_change(world.attempts(), &takes, sats(899)).unwrap();
-    check_leaves_change(world.attempts(), &takes, sats(900)).unwrap_err();
+    check_leaves_change(withdrawal.attempts(), &takes, sats(899)).unwrap();
+    check_leaves_change(withdrawal.attempts(), &takes, sats(900)).unwrap_err();
 }

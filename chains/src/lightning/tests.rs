@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     AddressError, Context, Family, PlanError, Planner as _, Stuck,
-    check::tests::{NOW, World, refused},
+    check::tests::{ApprovedWithdrawal, NOW, refused},
 };
 use bitcoin::{
     hashes::{Hash as _, sha256},
@@ -65,13 +65,13 @@ fn new_invoice(currency: Currency, millisatoshis: Option<u64>, node: u8) -> Stri
 }
 
 /// A wallet for which people have approved this invoice.
-fn approved(text: &str) -> World {
-    let mut world = World::on(NETWORK);
+fn approved(text: &str) -> ApprovedWithdrawal {
+    let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     let invoice = invoice::parse(NETWORK, text.to_owned()).unwrap();
-    world.intent.destination = invoice.payee;
-    world.intent.amount = invoice.amount;
-    world.intent.request = Some(invoice.request);
-    world
+    withdrawal.intent.destination = invoice.payee;
+    withdrawal.intent.amount = invoice.amount;
+    withdrawal.intent.request = Some(invoice.request);
+    withdrawal
 }
 
 #[test]
@@ -113,30 +113,30 @@ fn the_error_for_a_wrong_invoice_says_what_would_be_right() {
 #[test]
 fn an_order_pays_the_approved_invoice_and_no_other() {
     let text = new_invoice(Currency::Regtest, Some(60_000_000), 1);
-    let mut world = approved(&text);
-    let max_fee = world.intent.fee_cap;
-    let pay = |world: &World, invoice: &str, within_s| {
-        order(&world.of(), Act::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
+    let mut withdrawal = approved(&text);
+    let max_fee = withdrawal.intent.fee_cap;
+    let pay = |withdrawal: &ApprovedWithdrawal, invoice: &str, within_s| {
+        order(&withdrawal.of(), Act::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
     };
-    let honest = pay(&world, &text, 300);
-    assert_eq!(world.judge(honest).unwrap().sign.len(), 1);
-    let late = pay(&world, &text, VALID_S + 1);
-    refused(world.judge(late), Rule::SignerIntentMismatch);
+    let honest = pay(&withdrawal, &text, 300);
+    assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
+    let late = pay(&withdrawal, &text, VALID_S + 1);
+    refused(withdrawal.judge(late), Rule::SignerIntentMismatch);
     // Another payee with the same payment hash and amount, and another amount of the same payee.
     for other in [
         new_invoice(Currency::Regtest, Some(60_000_000), 2),
         new_invoice(Currency::Regtest, Some(61_000_000), 1),
         new_invoice(Currency::Bitcoin, Some(60_000_000), 1),
     ] {
-        let order = pay(&world, &other, 300);
-        refused(world.judge(order), Rule::SignerIntentMismatch);
+        let order = pay(&withdrawal, &other, 300);
+        refused(withdrawal.judge(order), Rule::SignerIntentMismatch);
     }
     // Money that is approved for an invoice opens no channel to its payee.
-    let peer = world.intent.destination.clone();
-    let amount = world.intent.amount;
-    let opens = order(&world.of(), Act::Open { peer, amount, max_fee }, 300);
-    refused(world.judge(opens), Rule::SignerIntentMismatch);
-    let mut unasked = World::on(NETWORK);
+    let peer = withdrawal.intent.destination.clone();
+    let amount = withdrawal.intent.amount;
+    let opens = order(&withdrawal.of(), Act::Open { peer, amount, max_fee }, 300);
+    refused(withdrawal.judge(opens), Rule::SignerIntentMismatch);
+    let mut unasked = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&unasked, &text, 300);
     refused(unasked.judge(order), Rule::SignerIntentMismatch);
 }
@@ -144,8 +144,8 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
 #[test]
 fn only_the_preimage_proves_a_payment() {
     let invoice = new_invoice(Currency::Regtest, Some(60_000_000), 1);
-    let world = approved(&invoice);
-    let paid = order(&world.of(), Act::Pay { invoice, max_fee: Amount::new(9) }, 300);
+    let withdrawal = approved(&invoice);
+    let paid = order(&withdrawal.of(), Act::Pay { invoice, max_fee: Amount::new(9) }, 300);
     let proven = |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));
     for wrong in [hex::encode([7; 32]), String::new(), "x".repeat(64)] {
@@ -156,8 +156,8 @@ fn only_the_preimage_proves_a_payment() {
 #[test]
 fn the_gate_reads_only_orders_that_the_wallet_signed() {
     let key = SigningKey::from_bytes(&[3; 32]);
-    let world = World::on(NETWORK);
-    let order = unsigned(&world.of(), &world.intent);
+    let withdrawal = ApprovedWithdrawal::on(NETWORK);
+    let order = unsigned(&withdrawal.of(), &withdrawal.intent);
     let signature = key.sign(&message(order.as_slice())).to_bytes();
     let raw = [signature.as_slice(), order.as_slice()].concat();
     let read = |raw: &[u8]| SignedOrder::read(&key.verifying_key().to_bytes(), raw);
@@ -175,13 +175,14 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
 /// After that, the transfer ends.
 #[test]
 fn another_order_follows_only_while_the_invoice_is_valid() {
-    let mut world = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
+    let mut withdrawal = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
     let at = |seconds| Quote { now: NOW.plus_seconds(seconds) };
-    let first = plan::order(&world.intent, world.intent.fee_cap, &at(0)).unwrap();
-    world.judge(first.unsigned.clone()).unwrap();
+    let first = plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &at(0)).unwrap();
+    withdrawal.judge(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
-        let stuck = Stuck { attempts: world.attempts(), returns, cap: world.intent.fee_cap };
-        Lightning.replace(&world.of(), &stuck, &crate::Quote::new(&at(seconds)))
+        let stuck =
+            Stuck { attempts: withdrawal.attempts(), returns, cap: withdrawal.intent.fee_cap };
+        Lightning.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&at(seconds)))
     };
     let second = next(None, 301).unwrap();
     assert_ne!(second.unsigned, first.unsigned);
@@ -198,19 +199,21 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
 
 #[test]
 fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
-    let mut world = World::on(NETWORK);
+    let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     let node: Address =
         "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798".parse().unwrap();
     let channel = format!("{}:1", "ab".repeat(32));
     for (to, amount) in [(node, 60_000), (channel.parse().unwrap(), 0)] {
-        (world.intent.destination, world.intent.amount) = (to.clone(), Amount::new(amount));
-        let planned = plan::order(&world.intent, world.intent.fee_cap, &Quote { now: NOW });
+        (withdrawal.intent.destination, withdrawal.intent.amount) =
+            (to.clone(), Amount::new(amount));
+        let planned =
+            plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &Quote { now: NOW });
         let unsigned = planned.unwrap().unsigned;
-        let decoded = Lightning.decode(&world.of(), &unsigned).unwrap();
+        let decoded = Lightning.decode(&withdrawal.of(), &unsigned).unwrap();
         assert_eq!(
             (&decoded.payments[0].to, decoded.payments[0].amount),
             (&to, Amount::new(amount))
         );
-        world.judge(unsigned).unwrap();
+        withdrawal.judge(unsigned).unwrap();
     }
 }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     Context, FAMILIES, Family, Sender,
-    check::tests::{World, refused},
+    check::tests::{ApprovedWithdrawal, refused},
     ed25519::{self, key_at},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -137,8 +137,9 @@ fn transactions_match_those_of_solanas_libraries() {
         let sorted = hex::decode(&vector.sorted).unwrap();
         assert!(Transaction::parse(&sorted, own, transfer).is_err(), "{}", vector.name);
         let Some((signature, raw)) = vector.signature.zip(vector.raw) else { continue };
-        let world = World::on(Network::SOLANA);
-        let sender = Sender { network: Network::SOLANA, key: &world.key, from: AddressPath::OWN };
+        let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+        let sender =
+            Sender { network: Network::SOLANA, key: &withdrawal.key, from: AddressPath::OWN };
         let signed = secret().sign(&unsigned).to_bytes();
         assert_eq!(hex::encode(signed), signature, "{}", vector.name);
         let unsigned = Bytes(unsigned);
@@ -152,8 +153,11 @@ fn transactions_match_those_of_solanas_libraries() {
 }
 
 /// Re-encodes a payment with other instructions or another payer.
-fn changed(world: &World, change: impl FnOnce(&mut Key, &mut Vec<Instruction>)) -> Bytes {
-    let honest = transaction(&world.of(), Some(&world.intent));
+fn changed(
+    withdrawal: &ApprovedWithdrawal,
+    change: impl FnOnce(&mut Key, &mut Vec<Instruction>),
+) -> Bytes {
+    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
     let mut payer = honest.payer;
     let mut calls = honest.instructions().unwrap();
     change(&mut payer, &mut calls);
@@ -162,33 +166,33 @@ fn changed(world: &World, change: impl FnOnce(&mut Key, &mut Vec<Instruction>)) 
 
 #[test]
 fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
-    let mut world = World::on(Network::SOLANA);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let stranger = [3; 32];
-    let own = own_key(world.of().sender()).unwrap();
-    let unchanged = changed(&world, |_, _| {});
-    world.judge(unchanged).unwrap();
+    let own = own_key(withdrawal.of().sender()).unwrap();
+    let unchanged = changed(&withdrawal, |_, _| {});
+    withdrawal.judge(unchanged).unwrap();
     let assign = Instruction {
         program: program::SYSTEM,
         accounts: vec![Account::write(own).signing()],
         // `SystemInstruction::Assign`: gives the account to a program.
         data: [&1_u32.to_le_bytes()[..], &stranger].concat(),
     };
-    let honest = transaction(&world.of(), Some(&world.intent));
+    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
     let cases = [
         // The stranger pays for the receipt, too.
         Transaction { payer: stranger, ..honest }.encode().unwrap().into(),
-        changed(&world, |payer, _| *payer = stranger),
-        changed(&world, |_, calls| calls.push(assign.clone())),
-        changed(&world, |_, calls| calls.insert(0, assign.clone())),
-        changed(&world, |_, calls| calls[4] = assign.clone()),
-        changed(&world, |_, calls| drop(calls.remove(3))),
-        changed(&world, |_, calls| calls.swap(0, 1)),
-        changed(&world, |_, calls| calls[4].program = stranger),
-        changed(&world, |_, calls| calls[4].accounts.push(Account::read(stranger))),
-        changed(&world, |_, calls| calls.push(calls[4].clone())),
+        changed(&withdrawal, |payer, _| *payer = stranger),
+        changed(&withdrawal, |_, calls| calls.push(assign.clone())),
+        changed(&withdrawal, |_, calls| calls.insert(0, assign.clone())),
+        changed(&withdrawal, |_, calls| calls[4] = assign.clone()),
+        changed(&withdrawal, |_, calls| drop(calls.remove(3))),
+        changed(&withdrawal, |_, calls| calls.swap(0, 1)),
+        changed(&withdrawal, |_, calls| calls[4].program = stranger),
+        changed(&withdrawal, |_, calls| calls[4].accounts.push(Account::read(stranger))),
+        changed(&withdrawal, |_, calls| calls.push(calls[4].clone())),
     ];
     for (number, bytes) in cases.into_iter().enumerate() {
-        let result = world.judge(bytes);
+        let result = withdrawal.judge(bytes);
         assert!(result.is_err(), "case {number}");
         refused(result, Rule::SignerIntentMismatch);
     }
@@ -197,13 +201,13 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
 /// Its accounts can be listed elsewhere.
 #[test]
 fn a_versioned_message_is_refused() {
-    let mut world = World::on(Network::SOLANA);
-    let legacy = changed(&world, |_, _| {});
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let legacy = changed(&withdrawal, |_, _| {});
     // Version 0, without a look-up table, and with one that has an account to write to.
     let table = [&[1][..], &[5; 32], &[1, 0], &[0]].concat();
     for tables in [vec![0], table] {
         let versioned = Bytes([&[0x80][..], legacy.as_slice(), &tables].concat());
-        let refusal = world.judge(versioned).unwrap_err();
+        let refusal = withdrawal.judge(versioned).unwrap_err();
         assert!(refusal.reason.contains("look-up table"), "{refusal}");
     }
 }
@@ -211,9 +215,9 @@ fn a_versioned_message_is_refused() {
 /// Every attempt of a transfer creates it.
 #[test]
 fn only_attempts_of_the_same_transfer_share_a_receipt() {
-    let mut world = World::on(Network::SOLANA);
-    let context = world.of();
-    let intent = world.intent.clone();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let context = withdrawal.of();
+    let intent = withdrawal.intent.clone();
     let first = transaction(&context, Some(&intent));
     let dearer = Transaction { unit_price: 1, blockhash: [8; 32], ..first.clone() };
     let cancels = transaction(&context, None);
@@ -224,32 +228,32 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     // An account that has nothing at the end of its transaction doesn't exist.
     let vanishes = Transaction { rent: 0, ..first };
     for wrong in [other, vanishes] {
-        refused(world.judge(wrong.encode().unwrap().into()), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(wrong.encode().unwrap().into()), Rule::SignerIntentMismatch);
     }
 }
 
 /// The wallet's own address pays for tokens, and clients' addresses for coins.
 #[test]
 fn a_move_from_a_clients_address_is_signed_by_both_keys() {
-    let mut world = World::on(Network::SOLANA);
-    let token = world.admit("usdc", &format!("token:{}", vectors().mint));
-    for asset in [world.intent.asset, token] {
-        world.intent.asset = asset;
-        world.intent.fee_cap = Amount::new(10_000_000);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let token = withdrawal.admit("usdc", &format!("token:{}", vectors().mint));
+    for asset in [withdrawal.intent.asset, token] {
+        withdrawal.intent.asset = asset;
+        withdrawal.intent.fee_cap = Amount::new(10_000_000);
         // The reservation covers the fee.
-        world.reserve_coins(20_000_000);
-        let context = Context { from: CLIENT, ..world.of() };
-        let honest = transaction(&context, Some(&world.intent));
+        withdrawal.reserve_coins(20_000_000);
+        let context = Context { from: CLIENT, ..withdrawal.of() };
+        let honest = transaction(&context, Some(&withdrawal.intent));
         let own = honest.own;
         let client = honest.pays.as_ref().unwrap().from;
         let other = if asset.is_native() { own } else { client };
         let wrong = Transaction { payer: other, ..honest.clone() };
-        let checked = world.judge_move(CLIENT, honest.encode().unwrap().into()).unwrap();
+        let checked = withdrawal.judge_move(CLIENT, honest.encode().unwrap().into()).unwrap();
         let mut paths: Vec<_> = checked.sign.iter().map(|payload| payload.path).collect();
         assert_eq!(honest.signers().unwrap()[0], honest.payer);
         paths.sort();
         assert_eq!(paths, [None, Some(CLIENT.into())]);
-        let result = world.judge_move(CLIENT, wrong.encode().unwrap().into());
+        let result = withdrawal.judge_move(CLIENT, wrong.encode().unwrap().into());
         refused(result, Rule::SignerIntentMismatch);
     }
 }
@@ -257,12 +261,12 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
 /// The mint, the program and the decimals are compared.
 #[test]
 fn a_token_must_match_the_policy() {
-    let mut world = World::on(Network::SOLANA);
-    let token = world.admit("usdc", &format!("token:{}", vectors().mint));
-    (world.intent.asset, world.intent.fee_cap) = (token, Amount::new(10_000_000));
-    world.reserve_coins(20_000_000);
-    let honest = transaction(&world.of(), Some(&world.intent));
-    world.judge(honest.encode().unwrap().into()).unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let token = withdrawal.admit("usdc", &format!("token:{}", vectors().mint));
+    (withdrawal.intent.asset, withdrawal.intent.fee_cap) = (token, Amount::new(10_000_000));
+    withdrawal.reserve_coins(20_000_000);
+    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
+    withdrawal.judge(honest.encode().unwrap().into()).unwrap();
     let right = honest.pays.as_ref().unwrap().token.unwrap();
     for wrong in [
         Mint { address: [5; 32], ..right },
@@ -271,25 +275,25 @@ fn a_token_must_match_the_policy() {
     ] {
         let mut changed = honest.clone();
         changed.pays.as_mut().unwrap().token = Some(wrong);
-        refused(world.judge(changed.encode().unwrap().into()), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(changed.encode().unwrap().into()), Rule::SignerIntentMismatch);
     }
 }
 
 /// Spend proofs are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
 #[test]
 fn no_transaction_is_as_short_as_a_spend_proof() {
-    let world = World::on(Network::SOLANA);
+    let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     for first in 0..=u8::MAX {
         let bytes = Bytes([&[first][..], &[0; 31]].concat());
-        assert!(Solana.decode(&world.of(), &bytes).is_err());
+        assert!(Solana.decode(&withdrawal.of(), &bytes).is_err());
         assert!(message::Message::parse(bytes.as_slice()).is_err());
     }
 }
 
 #[test]
 fn the_accounts_that_a_transaction_opens_are_found_in_it() {
-    let world = World::on(Network::SOLANA);
-    let transaction = transaction(&world.of(), Some(&world.intent));
+    let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let transaction = transaction(&withdrawal.of(), Some(&withdrawal.intent));
     let raw = [&[1][..], &[0; 64], &transaction.encode().unwrap()].concat();
     assert_eq!(opened_account_indices(&raw).unwrap(), [1], "after the payer");
     assert!(opened_account_indices(&raw[1..]).is_err());
@@ -304,15 +308,15 @@ proptest! {
         changes in vec((any::<Index>(), any::<u8>()), 0..6),
         text in ".{0,60}",
     ) {
-        let world = World::on(Network::SOLANA);
-        let mut honest = transaction(&world.of(), Some(&world.intent)).encode().unwrap();
+        let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+        let mut honest = transaction(&withdrawal.of(), Some(&withdrawal.intent)).encode().unwrap();
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (split(&bytes), opened_account_indices(&bytes));
-            let _ = Solana.decode(&world.of(), &Bytes(bytes));
+            let _ = Solana.decode(&withdrawal.of(), &Bytes(bytes));
         }
         for family in FAMILIES {
             let _ = family.parse_address(Network::SOLANA, &text);

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     AddressError, Context, Family, Payment, PlanError, Planner as _, Stuck, address_of,
-    check::tests::{NONCE, World, refused, sign},
+    check::tests::{ApprovedWithdrawal, NONCE, refused, sign},
     parse_address, parse_token,
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -81,8 +81,8 @@ fn made(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
 #[test]
 fn transactions_and_signatures_match_those_of_starknet_js() {
     let vectors = vectors();
-    let world = World::on(Network::STARKNET);
-    let sender = world.of().sender();
+    let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
+    let sender = withdrawal.of().sender();
     let account = account(sender).unwrap();
     assert_eq!(super::spell(&account.address), Ok(vectors.own.clone()));
     for (vector, transaction) in vectors.ours.iter().zip(made(&vectors)) {
@@ -108,12 +108,12 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
 #[test]
 fn the_first_payment_of_an_address_deploys_its_account() {
     let vectors = vectors();
-    let mut world = World::on(Network::STARKNET);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let payment = &vectors.ours[3].unsigned;
-    let decoded = Starknet.decode(&world.of(), payment).unwrap();
+    let decoded = Starknet.decode(&withdrawal.of(), payment).unwrap();
     let hashes = decoded.sign.iter().map(|payload| sign(payload.hash().unwrap()));
     let signatures: Vec<_> = hashes.collect();
-    let signed = Starknet.assemble(world.of().sender(), payment, &signatures).unwrap();
+    let signed = Starknet.assemble(withdrawal.of().sender(), payment, &signatures).unwrap();
     let sent = submission(Network::STARKNET, signed.raw.as_slice()).unwrap();
     let AccountDeployment { deployment, instead } = sent.first.unwrap();
     assert_eq!(deployment["signature"], vectors.first.deployment);
@@ -121,11 +121,11 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(instead["signature"], vectors.first.instead);
     assert_eq!((&instead["nonce"], &instead["calldata"]), (&json!("0x0"), &json!(["0x0"])));
     // Both count towards the cap. The ledger has one nonce for all of them.
-    let later = Starknet.decode(&world.of(), &vectors.ours[0].unsigned).unwrap();
+    let later = Starknet.decode(&withdrawal.of(), &vectors.ours[0].unsigned).unwrap();
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&SingleUse::Nonce(0)]));
-    let first = unsigned(&world.of(), Some(&world.intent), 0);
-    refused(world.judge(first), Rule::SignerIntentMismatch);
+    let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), 0);
+    refused(withdrawal.judge(first), Rule::SignerIntentMismatch);
 }
 
 /// A second call and an upgrade are among the refused transactions.
@@ -133,39 +133,39 @@ fn the_first_payment_of_an_address_deploys_its_account() {
 fn only_plain_payments_are_accepted() {
     let Vectors { others, usdc, .. } = vectors();
     assert_eq!(others.len(), 12);
-    let mut world = World::on(Network::STARKNET);
-    world.admit("usdc", &format!("erc20:{usdc}"));
+    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
+    withdrawal.admit("usdc", &format!("erc20:{usdc}"));
     for Vector { name, unsigned, .. } in others {
-        let refusal = world.judge(unsigned).unwrap_err();
+        let refusal = withdrawal.judge(unsigned).unwrap_err();
         assert!(refusal.reason.contains("expected one call"), "{name}: {refusal}");
     }
 }
 
 #[test]
 fn a_token_is_paid_by_its_contract_in_the_policy() {
-    let mut world = World::on(Network::STARKNET);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let Vectors { usdc, payee, strk, .. } = vectors();
-    let asset = world.admit("usdc", &format!("erc20:{usdc}"));
-    let other = world.admit("usdt", &format!("erc20:{payee}"));
-    let coins = unsigned(&world.of(), Some(&world.intent), NONCE);
-    world.intent.asset = asset;
-    let honest = unsigned(&world.of(), Some(&world.intent), NONCE);
-    assert_eq!(world.judge(honest.clone()).unwrap().sign.len(), 1);
-    let wrong = Intent { asset: other, ..world.intent.clone() };
-    let wrong = unsigned(&world.of(), Some(&wrong), NONCE);
+    let asset = withdrawal.admit("usdc", &format!("erc20:{usdc}"));
+    let other = withdrawal.admit("usdt", &format!("erc20:{payee}"));
+    let coins = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    withdrawal.intent.asset = asset;
+    let honest = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
+    let wrong = Intent { asset: other, ..withdrawal.intent.clone() };
+    let wrong = unsigned(&withdrawal.of(), Some(&wrong), NONCE);
     for wrong in [wrong, coins] {
-        refused(world.judge(wrong), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(wrong), Rule::SignerIntentMismatch);
     }
     // The client's address pays for its own moves.
-    world.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
-    let of_client = Context { from: CLIENT, ..world.of() };
-    let moved = unsigned(&of_client, Some(&world.intent), NONCE);
-    let checked = world.judge_move(CLIENT, moved.clone()).unwrap();
+    withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
+    let of_client = Context { from: CLIENT, ..withdrawal.of() };
+    let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
+    let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(world.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
-    refused(world.judge(moved), Rule::SignerIntentMismatch);
-    world.tokens = Tokens::default();
-    refused(world.judge(unsigned_without_policy(&usdc, &payee)), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(moved), Rule::SignerIntentMismatch);
+    withdrawal.tokens = Tokens::default();
+    refused(withdrawal.judge(unsigned_without_policy(&usdc, &payee)), Rule::SignerIntentMismatch);
     for (id, is_allowed) in [
         (format!("erc20:{}", usdc.as_str().to_lowercase()), true),
         (format!("erc20:{strk}"), false),
@@ -177,29 +177,29 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
 }
 
 fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
-    let world = World::on(Network::STARKNET);
+    let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let [token, to] =
         [usdc, payee].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
     let pays = Some(Pays { token, to, amount: Amount::new(60_000) });
     let transaction = Transaction { nonce: 8, bounds: [Bound::default(); 3], pays };
-    transaction.encode(&account(world.of().sender()).unwrap()).into()
+    transaction.encode(&account(withdrawal.of().sender()).unwrap()).into()
 }
 
 #[test]
 fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
-    let mut world = World::on(Network::STARKNET);
-    let first = unsigned(&world.of(), Some(&world.intent), NONCE);
-    world.judge(first).unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
+    let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    withdrawal.judge(first).unwrap();
     let quote = Quote { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, cap| {
-        let stuck = Stuck { attempts: world.attempts(), returns, cap: Amount::new(cap) };
-        Starknet.replace(&world.of(), &stuck, &crate::Quote::new(&quote))
+        let stuck = Stuck { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
+        Starknet.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&quote))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.
         for (cap, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
             let planned = next(returns, cap).unwrap();
-            let decoded = Starknet.decode(&world.of(), &planned.unsigned).unwrap();
+            let decoded = Starknet.decode(&withdrawal.of(), &planned.unsigned).unwrap();
             assert!(decoded.takes.keys().eq([&SingleUse::Nonce(NONCE)]));
             assert_eq!(decoded.payments.len(), usize::from(returns.is_none()));
             assert_eq!(decoded.cost, planned.fee);
@@ -209,7 +209,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
         assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveFeeCap(_))));
     }
     let quote = |l2_gas| crate::Quote::new(&Quote { l2_gas, ..quote });
-    let current = &world.attempts().current.unsigned;
+    let current = &withdrawal.attempts().current.unsigned;
     for (price, is_outbid) in [(40, false), (41, true)] {
         let result = Starknet.is_outbid(Network::STARKNET, current, &quote(price));
         assert_eq!(result, Some(is_outbid));
@@ -267,15 +267,15 @@ proptest! {
         changes in vec((any::<Index>(), any::<u8>()), 0..6),
         text in ".{0,70}",
     ) {
-        let world = World::on(Network::STARKNET);
-        let mut honest = unsigned(&world.of(), Some(&world.intent), NONCE).0;
+        let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
+        let mut honest = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (signed::split(&bytes), submission(Network::STARKNET, &bytes));
-            let _ = Starknet.decode(&world.of(), &Bytes(bytes));
+            let _ = Starknet.decode(&withdrawal.of(), &Bytes(bytes));
         }
         let _ = parse_address(Network::STARKNET, &text);
     }

@@ -1,5 +1,5 @@
 //! Compares transactions with those of TronWeb, and tries what only Tron has, such as a change of permissions.
-//! `check/tests.rs` has what all networks share, such as `World`: a wallet with an approved payment.
+//! `check/tests.rs` has what all networks share, such as `ApprovedWithdrawal`: a wallet with an approved payment.
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Context, Family, PlanError, Planner as _, Sender,
-    check::tests::{NOW, World, refused, sign},
+    check::tests::{ApprovedWithdrawal, NOW, refused, sign},
     spend_proof,
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -85,8 +85,8 @@ fn transactions_match_those_of_tronweb() {
     let call = Call { contract: usdt, fee_limit: 30_000_000 };
     let token =
         Transaction { amount: Amount::new(250_000_000), token: Some(call), ..coins.clone() };
-    let world = World::on(Network::TRON);
-    let sender = Sender { network: Network::TRON, key: &world.key, from: AddressPath::OWN };
+    let withdrawal = ApprovedWithdrawal::on(Network::TRON);
+    let sender = Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OWN };
     assert_eq!(super::account(sender), Ok(own));
     for (vector, transaction) in ours.iter().zip([coins, token]) {
         let Vector { name, unsigned, id, signature } = vector;
@@ -110,55 +110,55 @@ fn transactions_match_those_of_tronweb() {
 fn only_plain_payments_are_accepted() {
     let Vectors { others, usdt, .. } = vectors();
     assert_eq!(others.len(), 7);
-    let mut world = World::on(Network::TRON);
-    world.admit("usdt", &format!("trc20:{usdt}"));
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+    withdrawal.admit("usdt", &format!("trc20:{usdt}"));
     for Vector { name, unsigned, .. } in others {
-        let refusal = world.judge(unsigned).unwrap_err();
+        let refusal = withdrawal.judge(unsigned).unwrap_err();
         assert!(refusal.reason.contains("expected a payment"), "{name}: {refusal}");
     }
 }
 
 #[test]
 fn a_token_is_paid_by_its_contract_in_the_policy() {
-    let mut world = World::on(Network::TRON);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let Vectors { usdt, payee, .. } = vectors();
-    let asset = world.admit("usdt", &format!("trc20:{usdt}"));
-    let other = world.admit("usdd", &format!("trc20:{payee}"));
-    world.intent.asset = asset;
-    let honest = unsigned(&world.of(), &world.intent);
-    assert_eq!(world.judge(honest.clone()).unwrap().sign.len(), 1);
-    let wrong = unsigned(&world.of(), &Intent { asset: other, ..world.intent.clone() });
-    refused(world.judge(wrong), Rule::SignerIntentMismatch);
+    let asset = withdrawal.admit("usdt", &format!("trc20:{usdt}"));
+    let other = withdrawal.admit("usdd", &format!("trc20:{payee}"));
+    withdrawal.intent.asset = asset;
+    let honest = unsigned(&withdrawal.of(), &withdrawal.intent);
+    assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
+    let wrong = unsigned(&withdrawal.of(), &Intent { asset: other, ..withdrawal.intent.clone() });
+    refused(withdrawal.judge(wrong), Rule::SignerIntentMismatch);
     // The client's address pays for its own moves.
-    let moved = unsigned(&Context { from: CLIENT, ..world.of() }, &world.intent);
-    let checked = world.judge_move(CLIENT, moved.clone()).unwrap();
+    let moved = unsigned(&Context { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
+    let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(world.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
-    refused(world.judge(moved), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(moved), Rule::SignerIntentMismatch);
 }
 
 /// Two clients can withdraw the same amount to the same exchange in the same second.
 #[test]
 fn no_two_transfers_have_the_same_transaction() {
-    let mut world = World::on(Network::TRON);
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other_transaction =
-        unsigned(&Context { transfer: Some(other), ..world.of() }, &world.intent);
-    assert_ne!(other_transaction, unsigned(&world.of(), &world.intent));
-    refused(world.judge(other_transaction), Rule::SignerIntentMismatch);
+        unsigned(&Context { transfer: Some(other), ..withdrawal.of() }, &withdrawal.intent);
+    assert_ne!(other_transaction, unsigned(&withdrawal.of(), &withdrawal.intent));
+    refused(withdrawal.judge(other_transaction), Rule::SignerIntentMismatch);
 }
 
 #[test]
 fn another_attempt_needs_a_final_block_after_the_last_expiry() {
-    let mut world = World::on(Network::TRON);
-    let first = unsigned(&world.of(), &world.intent);
-    world.judge(first).unwrap();
+    let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
+    let first = unsigned(&withdrawal.of(), &withdrawal.intent);
+    withdrawal.judge(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
         let quote = Quote { block: "07".repeat(32), time_ms, energy_price: 100 };
-        let attempts = world.attempts();
-        let stuck = crate::Stuck { attempts, returns, cap: world.intent.fee_cap };
-        Tron.replace(&world.of(), &stuck, &crate::Quote::new(&quote))
+        let attempts = withdrawal.attempts();
+        let stuck = crate::Stuck { attempts, returns, cap: withdrawal.intent.fee_cap };
+        Tron.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&quote))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);
     for returns in [None, cancels] {
@@ -166,8 +166,8 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     }
     assert_eq!(next(expiry_ms + 1, cancels), Err(PlanError::Lapsed));
     let planned = next(expiry_ms + 1, None).unwrap();
-    let decoded = Tron.decode(&world.of(), &planned.unsigned).unwrap();
-    assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, world.intent.amount));
+    let decoded = Tron.decode(&withdrawal.of(), &planned.unsigned).unwrap();
+    assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, withdrawal.intent.amount));
 }
 
 /// Tron's transactions are signed by their SHA-256, as spend proofs are.
@@ -187,15 +187,15 @@ proptest! {
         changes in vec((any::<Index>(), any::<u8>()), 0..6),
         text in ".{0,60}",
     ) {
-        let world = World::on(Network::TRON);
-        let mut honest = unsigned(&world.of(), &world.intent).0;
+        let withdrawal = ApprovedWithdrawal::on(Network::TRON);
+        let mut honest = unsigned(&withdrawal.of(), &withdrawal.intent).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (transaction::split(&bytes), expires_ms(&bytes));
-            let _ = Tron.decode(&world.of(), &Bytes(bytes));
+            let _ = Tron.decode(&withdrawal.of(), &Bytes(bytes));
         }
         let _ = Tron.parse_address(Network::TRON, &text);
     }

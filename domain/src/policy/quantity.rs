@@ -132,7 +132,7 @@ pub fn format_amount(amount: Amount, places: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::world::{label, policy};
+    use crate::policy::tests::inputs::{label, policy};
 
     #[test]
     fn quantities_are_read_to_the_last_unit() {

@@ -4,13 +4,12 @@
 //! Many tests count on these fees: a transfer may cost 1 000, and an attempt 500. The network takes 400,
 //! or 300 if the transaction fails on its chain.
 
-use crate::names::*;
+use crate::{builders, names::*};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, DepositId, Digest, Intent, KeyId,
     Network, SignerId, WalletId,
     deposit::{BlockRef, DepositSeen, Origin},
-    key::{CeremonyPlan, Confirmed, Protocol, RoundPublished},
-    statement,
+    key::{CeremonyPlan, Protocol, RoundPublished},
     transfer::{self, AttemptAuthorised, AttemptSigned},
     wallet::{AddressDerived, Coin, OutPoint},
 };
@@ -39,11 +38,7 @@ pub fn confirmation(key: KeyId, holder: SignerId) -> Command {
 
 /// The same, for this public key.
 pub fn confirmation_of(key: KeyId, holder: SignerId, public_key: Bytes) -> Command {
-    let public_package = Bytes(vec![7; 4]);
-    let text = statement::confirmation(LOG, key, holder, &public_key, &public_package);
-    let signature = sign(&key_of(holder.0), &text);
-    let confirmed = Confirmed { signer: holder, public_key, public_package, signature };
-    Command::ConfirmKey { key, confirmed }
+    builders::confirm_key(LOG, key, holder, public_key, Bytes(vec![7; 4]))
 }
 
 pub fn ltc_address() -> Address {
@@ -95,22 +90,7 @@ pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     } else {
         (ETH_ACCOUNT, ETH, "0xExchange")
     };
-    Intent {
-        transfer: transfer(n),
-        account,
-        wallet,
-        network: asset.network(),
-        asset,
-        amount: Amount::new(amount),
-        includes_fee: false,
-        destination: address(to),
-        request: None,
-        call: None,
-        to_contract: false,
-        reference: None,
-        fees_from: account,
-        fee_cap: Amount::new(1_000),
-    }
+    builders::withdrawal_intent(transfer(n), account, wallet, asset, address(to), amount, 1_000)
 }
 
 pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorised {
@@ -158,8 +138,7 @@ pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
 
 /// `holder`'s abstention from a transfer, signed with its identity key.
 pub fn abstention(n: u8, holder: SignerId) -> transfer::Abstention {
-    let text = statement::abstention(LOG, transfer(n), holder);
-    transfer::Abstention { signer: holder, signature: sign(&key_of(holder.0), &text) }
+    builders::abstention(LOG, transfer(n), holder)
 }
 
 pub fn fail_on_chain(n: u8, attempt: u32) -> Command {

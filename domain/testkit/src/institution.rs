@@ -1,7 +1,7 @@
 //! A larger institution, which also has an officer and somebody of compliance. Its policy has time
 //! locks, cooling-off and prices.
 
-use crate::{commands::block, ledger::TestLedger, names::*};
+use crate::{TestLedger, commands::block, genesis::*, names::*};
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
     AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, PersonId, ProposalId, Timestamp,
@@ -21,10 +21,6 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// An officer.
-pub const OLA: PersonId = PersonId(Uuid::from_u128(7));
-/// Of compliance.
-pub const COM: PersonId = PersonId(Uuid::from_u128(8));
 /// Payments of LTC above this amount have a time lock.
 pub const WAITS_ABOVE: u128 = 100_000;
 /// The time lock.
@@ -81,10 +77,7 @@ pub fn charter_with_officers() -> CharterText {
 impl TestLedger {
     /// The larger institution, with wallets, accounts and money.
     pub fn with_officers() -> Self {
-        let mut ledger = Self::empty();
-        let founded = founded(charter_with_officers(), &[ANN, BEN, CAT, DAN]);
-        ledger.execute(Command::Found(founded)).unwrap();
-        ledger.create_wallets().fund()
+        Self::new(charter_with_officers()).create_wallets().fund()
     }
 }
 

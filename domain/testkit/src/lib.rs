@@ -11,10 +11,15 @@
     reason = "test code, where a panic fails the test"
 )]
 
+pub mod builders;
+pub mod checkpoints;
 pub mod commands;
+pub mod genesis;
 pub mod institution;
+mod invariants;
 pub mod ledger;
 pub mod names;
+mod scenarios;
 // Included by path, so that tests of the pure crates don't link the log's storage backends.
 #[path = "../../../eventlog/testkit/src/repetitions.rs"]
 pub mod repetitions;

@@ -2,7 +2,6 @@
 
 use crate::{
     commands::*,
-    institution::OLA,
     ledger::*,
     names::*,
     observers::with_observers,

@@ -4,9 +4,10 @@
 use crate::{
     commands::seen,
     forgetting::{forget, pay},
+    genesis::*,
     golden::same_text,
     governance::{self, proposal_id},
-    institution::{OLA, charter_with_officers},
+    institution::charter_with_officers,
     ledger::*,
     names::*,
     orders, policy, rules, tokens,
@@ -280,8 +281,7 @@ fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.policy = quorum(3, "treasury");
     charter.policy.bookings = quorum(2, "treasury");
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
     ledger

@@ -3,7 +3,7 @@
 use crate::{
     commands::*,
     forgetting::forget,
-    institution::OLA,
+    genesis::*,
     ledger::*,
     names::*,
     policy::{enact, propose},

@@ -5,7 +5,7 @@
 //! until every new holder has confirmed its own. A dropped holder may have signed a payment before,
 //! so its abstention is still needed.
 
-use crate::{commands::*, institution::*, ledger::*, names::*};
+use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ProposalId, Refusal, Rule, SignerId,

@@ -1,7 +1,7 @@
 //! The founding of a log, and charters that are refused. The first entry has the charter, signed by
 //! every approver in it. All later rights follow from it, so it must be consistent from the start.
 
-use crate::{ledger::TestLedger, names::*};
+use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, PersonId, Rule,
     approval_key::ApprovalKey,

@@ -6,6 +6,7 @@
 
 use crate::{
     commands::{seen, txid},
+    genesis::*,
     golden::same_text,
     governance::{change, proposal_id, propose},
     institution::*,
@@ -36,8 +37,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.compliance = quorum(2, "treasury");
     charter.governance.release = quorum(3, "treasury");
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();
     let machine = Machine {
         id: SERVER,

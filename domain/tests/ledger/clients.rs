@@ -5,6 +5,7 @@
 use crate::{
     clearances::{SERVER, ask_by_compliance, book_with_compliance_server},
     commands::seen,
+    genesis::*,
     golden::same_text,
     governance::proposal_id,
     institution::*,

@@ -9,9 +9,8 @@
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, KeyId, Network, ProposalId, Rule, SignerId, Spends,
-    key::{CeremonyPlan, Confirmed, Cosigner, CosignerProven, Protocol, Proven},
+    key::{CeremonyPlan, CosignerProven, Protocol},
     proposal::Abandon,
-    statement,
     transfer::{
         AttemptAuthorised, AttemptFound, Confirmed as Confirmation, PartiallySigned,
         ReturnAuthorised, ReturnPurpose, Transfer,

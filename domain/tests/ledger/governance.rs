@@ -117,8 +117,7 @@ fn answer_with(
 fn book_with_policy_delay() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.governance.policy_delay_s = DELAY_S;
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }
 

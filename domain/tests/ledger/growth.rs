@@ -2,8 +2,8 @@
 //! malicious one could send its signers millions. SECURITY.md says what they cost.
 
 use crate::{
-    commands::*, forgetting::pay, governance::proposal_id, institution::*, ledger::*, names::*,
-    orders, policy, signer_programs::reach,
+    commands::*, forgetting::pay, governance::proposal_id, ledger::*, names::*, orders, policy,
+    signer_programs::reach,
 };
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, FreezeId, Intent, KeyId, Network, ProposalId,

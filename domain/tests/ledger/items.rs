@@ -4,6 +4,7 @@
 
 use crate::{
     commands::*,
+    genesis::*,
     governance::{proposal_id, propose},
     ledger::*,
     names::*,

@@ -2,6 +2,7 @@
 //! wallets and signers by their labels, so only a quorum changes these.
 
 use crate::{
+    genesis::*,
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
@@ -75,8 +76,7 @@ fn a_signer_has_the_label_that_its_founders_signed() {
     let first = &mut charter.signers[0];
     first.label = Some(label("Zurich 1"));
     let signer = Labelled::Signer(first.id);
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter.clone(), &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut ledger = TestLedger::new(charter.clone());
     assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
     ledger.refused(change_label(signer, "Geneva"), Rule::LabelState);
     charter.signers[1].label = Some(label("Zurich 1"));

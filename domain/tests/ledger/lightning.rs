@@ -8,6 +8,7 @@ use crate::{
     bookings,
     commands::*,
     forgetting::forget,
+    genesis::*,
     golden::same_text,
     governance::{proposal_id, propose},
     ledger::*,

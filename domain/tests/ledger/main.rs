@@ -65,7 +65,7 @@ mod visits;
 mod waiting;
 
 use proptest::test_runner::{Config, RngSeed};
-use strongroom_domain_testkit::{commands, institution, ledger, names, repetitions};
+use strongroom_domain_testkit::{commands, genesis, institution, ledger, names, repetitions};
 
 /// Uses the same cases in every run, unless PROPTEST_RNG_SEED is set.
 fn fixed(cases: u32) -> Config {

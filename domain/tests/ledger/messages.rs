@@ -2,8 +2,8 @@
 //! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
 
 use crate::{
-    calls, clearances, fixed, forgery::changes, golden::histories, governance::propose, ledger::*,
-    names::*, statements::people_changes,
+    calls, clearances, fixed, forgery::changes, genesis::*, golden::histories, governance::propose,
+    ledger::*, names::*, statements::people_changes,
 };
 use proptest::{prelude::*, sample::Index};
 use serde::{Serialize, de::DeserializeOwned};

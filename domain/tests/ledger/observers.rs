@@ -9,6 +9,7 @@ use crate::{
         signed_by_server,
     },
     commands::*,
+    genesis::*,
     golden::same_text,
     governance::{change, proposal_id, propose},
     institution::*,
@@ -778,8 +779,7 @@ fn the_first_policy_can_require_an_observer_in_advance() {
     let mut text = charter();
     text.policy.rules.push(observer_rule("observed", 1));
     text.policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(text, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut ledger = TestLedger::new(text);
     let to_enroll =
         |ledger: &TestLedger| ledger.state.charter.in_force().unwrap().observers_to_enroll();
     assert_eq!(to_enroll(&ledger), 1);

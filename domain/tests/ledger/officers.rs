@@ -1,6 +1,6 @@
 //! One officer can stop things at once, but only a quorum can release them.
 
-use crate::{institution::*, ledger::*, names::*};
+use crate::{ledger::*, names::*};
 use strongroom_domain::{
     Command, Event, FreezeId, KeyId, ProposalId, Rule, decide,
     freeze::{self, FreezeEvent, FreezeScope},

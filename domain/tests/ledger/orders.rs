@@ -4,6 +4,7 @@
 use crate::{
     commands::*,
     forgetting::{forget, pay},
+    genesis::*,
     ledger::*,
     names::*,
     policy,

@@ -2,9 +2,9 @@
 //! spread its requests over many days, and stay within every limit. If a request reached a signer
 //! late, the signer also judges it as if it had been made when it arrived. This can only refuse more.
 
-use crate::{institution::*, ledger::*, names::*};
+use crate::{genesis::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Command, Rule, Timestamp,
+    Amount, Rule, Timestamp,
     policy::{Day, Delay, Demand, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
     usage::{Late, Requested, Sight},
 };
@@ -15,8 +15,7 @@ fn book_with_rule(rule: PolicyRule) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.push(rule);
     charter.governance.policy = quorum(3, "treasury");
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }
 

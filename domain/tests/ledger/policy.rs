@@ -1,6 +1,6 @@
 //! Changes of the policy, and what they do to transfers under way.
 
-use crate::{commands::*, ledger::*, names::*};
+use crate::{commands::*, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Command, Network, ProposalId, Rule,
     policy::{Approvals, Demand, Destination, Policy},

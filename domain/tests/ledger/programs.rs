@@ -2,7 +2,7 @@
 //! programs' keys could approve anything that programs alone can. So the log refuses policies and
 //! groups by which programs could pay any sum.
 
-use crate::{bookings, governance, ledger::*, names::*, policy};
+use crate::{bookings, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
     Amount, Command, PersonId, ProposalId, Rule,
     approval_key::ApprovalKey,

@@ -4,7 +4,9 @@
 //! that no UTXO or account nonce is set aside twice. [`check_money`] adds the invariants that need
 //! realistic amounts.
 
-use crate::{commands::*, fixed, ledger::*, lightning, names::*, repetitions::part_or_all};
+use crate::{
+    commands::*, fixed, genesis::*, ledger::*, lightning, names::*, repetitions::part_or_all,
+};
 use proptest::prelude::*;
 use std::{
     collections::{BTreeMap, BTreeSet},

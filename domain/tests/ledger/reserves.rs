@@ -357,8 +357,7 @@ fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
 pub(crate) fn scheduled() -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.reserves_every_s = Some(86_400);
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();
     ledger.execute(Command::OpenReserves).unwrap();
     ledger

@@ -2,7 +2,7 @@
 //! that no account pays but the one for the fees. Nobody approves a sweep by itself. So the log accepts
 //! only sweeps to the approved successor, within the approved fees.
 
-use crate::{commands::*, institution::*, ledger::*, names::*, tokens};
+use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, Intent, KeyId, Network,
     ProposalId, Rule, Spends, Tokens, WalletId,

@@ -1,7 +1,7 @@
 //! Policies in the whole ledger: requests are decided, recorded and counted, and every reader
 //! decides them again.
 
-use crate::{commands::*, institution::*, ledger::*, names::*, stuck};
+use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
     Amount, ClientId, Command, Event, Network, ProposalId, Rule, Timestamp, decide,
     policy::{
@@ -30,8 +30,7 @@ fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.extend(rules);
     charter.governance.policy = quorum(3, "treasury");
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }
 

@@ -3,8 +3,8 @@
 use crate::{
     changes::quarantine,
     commands::*,
+    genesis::*,
     governance::{change, proposal_id, propose},
-    institution::OLA,
     ledger::*,
     names::*,
     tiers::institution,

@@ -3,6 +3,7 @@
 
 use crate::{
     commands::{frost_plan, txid},
+    genesis::*,
     golden::same_text,
     governance::{new_log_keys, proposal_id, propose},
     institution::*,

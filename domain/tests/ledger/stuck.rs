@@ -5,7 +5,7 @@
 //! cancellation spends the same UTXOs or account nonce, and the chain decides which of them takes
 //! effect. Until then the money stays set aside.
 
-use crate::{commands::*, ledger::*, names::*, policy::enact};
+use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, Recorded, Refusal,

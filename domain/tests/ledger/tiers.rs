@@ -2,7 +2,7 @@
 //! without an offline one. It is warm if the signers of hot wallets can't sign for it alone. A
 //! later wallet or holder that would make one warmer than its tier says is refused.
 
-use crate::{commands::*, cosigners::multisig_plan, ledger::*, names::*};
+use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
     Command, KeyId, Network, ProposalId, Refusal, Rule, SignerId, WalletId,
     charter::{CharterText, Link, SignerChange},
@@ -27,9 +27,7 @@ pub(crate) fn institution(offline: &[u8], change: impl FnOnce(&mut CharterText))
         charter.signers[usize::from(*n) - 1].link = Link::Offline;
     }
     change(&mut charter);
-    let mut ledger = TestLedger::empty();
-    ledger.execute(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
-    ledger
+    TestLedger::new(charter)
 }
 
 fn create(wallet: WalletId, key: KeyId, tier: Tier) -> Command {

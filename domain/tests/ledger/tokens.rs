@@ -4,8 +4,9 @@
 
 use crate::{
     commands::*,
+    genesis::*,
     governance::{proposal_id, propose},
-    institution::{OLA, balance_difference},
+    institution::balance_difference,
     ledger::*,
     names::*,
     policy::{self, enact},

@@ -10,7 +10,6 @@ use crate::{
     commands::seen,
     golden::same_text,
     governance::proposal_id,
-    institution::OLA,
     ledger::*,
     names::*,
 };

@@ -4,8 +4,8 @@
 //! has opened it.
 
 use crate::{
+    genesis::*,
     governance::{proposal_id, propose},
-    institution::OLA,
     ledger::*,
     names::*,
     tiers::{WALLET, institution, wallet},

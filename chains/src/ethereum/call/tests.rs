@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     Family as _, Planner as _,
-    check::tests::World,
+    check::tests::ApprovedWithdrawal,
     ethereum::{Chain, Eip1559Fields, Ethereum, Gas, MovedToken, UnsignedTx, encode_call},
     key_address,
 };
@@ -19,31 +19,31 @@ const WHOM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
 const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 
 /// Returns a wallet with an approved call that pays a token.
-fn calling(function: &str) -> World {
-    let mut world = World::on(NETWORK);
-    world.intent.asset = world.admit("usdc", &format!("erc20:{TOKEN}"));
-    world.intent.amount = Amount::new(250_000_000_000);
+fn calling(function: &str) -> ApprovedWithdrawal {
+    let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
+    withdrawal.intent.asset = withdrawal.admit("usdc", &format!("erc20:{TOKEN}"));
+    withdrawal.intent.amount = Amount::new(250_000_000_000);
     let values = [("least", "80000000000000000000"), ("whom", WHOM)];
     let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    world.intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
-    world
+    withdrawal.intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
+    withdrawal
 }
 
 fn call_data(function: &str) -> Result<Vec<u8>, TransactionError> {
-    let world = calling(function);
-    Ok(write_call(&world.intent, &WALLET.parse().unwrap(), &world.tokens)?.data)
+    let withdrawal = calling(function);
+    Ok(write_call(&withdrawal.intent, &WALLET.parse().unwrap(), &withdrawal.tokens)?.data)
 }
 
-fn honest_transaction(world: &World) -> Eip1559Fields {
-    let own = key_address(&world.key, NETWORK, AddressPath::OWN).unwrap();
-    let call = write_call(&world.intent, &own, &world.tokens).unwrap();
+fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
+    let own = key_address(&withdrawal.key, NETWORK, AddressPath::OWN).unwrap();
+    let call = write_call(&withdrawal.intent, &own, &withdrawal.tokens).unwrap();
     let gas = Gas { limit: u64::MAX, max_fee: 40, max_priority_fee: 2 };
     let empty = Eip1559Fields::empty(Chain::of(NETWORK).unwrap(), call.contract, 7, gas);
     Eip1559Fields { input: call.data, value: call.wei, ..empty }
 }
 
-fn is_accepted(world: &World, fields: &Eip1559Fields) -> bool {
-    Ethereum.decode(&world.of(), &fields.encode().into()).is_ok()
+fn is_accepted(withdrawal: &ApprovedWithdrawal, fields: &Eip1559Fields) -> bool {
+    Ethereum.decode(&withdrawal.of(), &fields.encode().into()).is_ok()
 }
 
 #[test]
@@ -58,17 +58,18 @@ fn call_data_is_that_of_ethers() {
 
 #[test]
 fn only_the_bytes_of_the_intent_are_accepted() {
-    let mut world =
+    let mut withdrawal =
         calling("swap(address {token}, uint256 {amount}, uint256 {least}, address {wallet})");
-    let honest = honest_transaction(&world);
-    assert!(is_accepted(&world, &honest));
+    let honest = honest_transaction(&withdrawal);
+    assert!(is_accepted(&withdrawal, &honest));
     for index in 0..honest.input.len() {
         let mut changed = honest.clone();
         changed.input[index] ^= 1;
-        assert!(!is_accepted(&world, &changed), "byte {index}");
+        assert!(!is_accepted(&withdrawal, &changed), "byte {index}");
     }
     let token = address::account(NETWORK, TOKEN).unwrap();
-    let plain_payment = encode_call(MovedToken::Erc20, [0; 20], honest.to, world.intent.amount);
+    let plain_payment =
+        encode_call(MovedToken::Erc20, [0; 20], honest.to, withdrawal.intent.amount);
     for changed in [
         Eip1559Fields { value: 1, ..honest.clone() },
         Eip1559Fields { to: token, ..honest.clone() },
@@ -76,10 +77,10 @@ fn only_the_bytes_of_the_intent_are_accepted() {
         Eip1559Fields { input: [honest.input.clone(), vec![0]].concat(), ..honest.clone() },
         Eip1559Fields { to: token, input: plain_payment, ..honest.clone() },
     ] {
-        assert!(!is_accepted(&world, &changed), "{changed:?}");
+        assert!(!is_accepted(&withdrawal, &changed), "{changed:?}");
     }
-    world.intent.call = None;
-    assert!(!is_accepted(&world, &honest));
+    withdrawal.intent.call = None;
+    assert!(!is_accepted(&withdrawal, &honest));
 }
 
 #[test]

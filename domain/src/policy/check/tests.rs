@@ -2,7 +2,7 @@
 
 use crate::{
     Amount, Rule,
-    policy::{tests::world::*, *},
+    policy::{tests::inputs::*, *},
 };
 
 /// RFC 8032, section 7.1, test 1.

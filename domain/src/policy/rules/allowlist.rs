@@ -92,18 +92,18 @@ impl Policy {
 mod tests {
     use crate::{
         Rule, Timestamp,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
     };
 
     #[test]
     fn allowlist_holds_always() {
-        let mut world = World::new();
-        world.intent.destination = address("rltc1qthief");
-        world.is_refused(&policy([]), "allowlist");
-        let refusal = world.ask(&policy([])).allowed().unwrap_err();
+        let mut input = PolicyInput::new();
+        input.intent.destination = address("rltc1qthief");
+        input.is_refused(&policy([]), "allowlist");
+        let refusal = input.ask(&policy([])).allowed().unwrap_err();
         assert_eq!(refusal.rule, Rule::DestinationAllowlist);
         // The same address on another network is another destination.
-        let mut elsewhere = World::new();
+        let mut elsewhere = PolicyInput::new();
         elsewhere.intent.asset = ETH;
         elsewhere.intent.network = elsewhere.intent.asset.network();
         elsewhere.is_refused(&policy([]), "allowlist");
@@ -111,18 +111,18 @@ mod tests {
 
     #[test]
     fn allowlist_lets_new_destinations_cool_off_to_the_microsecond() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let cooling = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
-        world.passes(&cooling);
-        world.add_to_allowlist(LTC.network(), "rltc1qexchange", at(0));
-        world.is_refused(&cooling, "x-cool");
-        world.at = Timestamp::from_micros(at(DAY).micros() - 1);
-        world.is_refused(&cooling, "x-cool");
-        world.at = at(DAY);
-        world.passes(&cooling);
-        world.since.clear();
-        world.is_refused(&cooling, "x-cool");
-        world.passes(&policy([rule("x-cool", Allowlist { cooling_off_s: 0 })]));
+        input.passes(&cooling);
+        input.add_to_allowlist(LTC.network(), "rltc1qexchange", at(0));
+        input.is_refused(&cooling, "x-cool");
+        input.at = Timestamp::from_micros(at(DAY).micros() - 1);
+        input.is_refused(&cooling, "x-cool");
+        input.at = at(DAY);
+        input.passes(&cooling);
+        input.since.clear();
+        input.is_refused(&cooling, "x-cool");
+        input.passes(&policy([rule("x-cool", Allowlist { cooling_off_s: 0 })]));
     }
 
     #[test]
@@ -143,17 +143,17 @@ mod tests {
         assert_eq!(borrowed.check().unwrap_err().rule, Rule::PolicyInvalid);
 
         closed.destinations.extend([entry("rltc1qnew", "new"), entry("any", "clients")]);
-        let mut world = World::new();
-        world.is_refused(&closed, "x-no");
-        world.intent.destination = address("rltc1qnew");
-        world.is_refused(&closed, "x-no");
-        world.intent.destination = address("rltc1qstranger");
-        world.passes(&closed);
+        let mut input = PolicyInput::new();
+        input.is_refused(&closed, "x-no");
+        input.intent.destination = address("rltc1qnew");
+        input.is_refused(&closed, "x-no");
+        input.intent.destination = address("rltc1qstranger");
+        input.passes(&closed);
     }
 
     #[test]
     fn an_entry_for_everybody_on_a_network_cools_off_as_one() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let mut open = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         let network = LTC.network();
         let label = label("anybody");
@@ -163,10 +163,10 @@ mod tests {
             label,
             calls: Vec::new(),
         });
-        world.intent.destination = address("rltc1qstranger");
-        world.add_to_allowlist(network, "any", at(0));
-        world.is_refused(&open, "x-cool");
-        world.at = at(DAY);
-        world.passes(&open);
+        input.intent.destination = address("rltc1qstranger");
+        input.add_to_allowlist(network, "any", at(0));
+        input.is_refused(&open, "x-cool");
+        input.at = at(DAY);
+        input.passes(&open);
     }
 }

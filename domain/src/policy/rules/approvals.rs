@@ -87,22 +87,22 @@ pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> 
 
 #[cfg(test)]
 mod tests {
-    use crate::policy::{tests::world::*, *};
+    use crate::policy::{tests::inputs::*, *};
 
     /// One officer, or a stolen server, can lower a client's class.
     #[test]
     fn approvals_for_a_class_of_clients_allow_nothing() {
-        let mut world = World::new();
-        world.class = Some(label("retail"));
+        let mut input = PolicyInput::new();
+        input.class = Some(label("retail"));
         let scope = Scope { classes: [label("retail")].into(), ..Scope::default() };
         let require = vec![ask(1, "board")];
         let more = scoped("x-retail", scope.clone(), Approvals { require });
-        world.passes(&policy([more]));
-        // The only rules of `world` that ask for approvals, and that limit this payment's fee.
+        input.passes(&policy([more]));
+        // The only rules of `inputs` that ask for approvals, and that limit this payment's fee.
         for (index, refused) in [(1, "approvals"), (2, "fee-cap")] {
             let mut only_retail = policy([]);
             only_retail.rules[index].scope = scope.clone();
-            world.is_refused(&only_retail, refused);
+            input.is_refused(&only_retail, refused);
         }
     }
 
@@ -112,7 +112,7 @@ mod tests {
             rule("x-more", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
             rule("y-less", Approvals { require: vec![ask(1, "desk")] }),
         ]);
-        let quorums = World::new().ask(&both).quorums;
+        let quorums = PolicyInput::new().ask(&both).quorums;
         let parts: Vec<_> =
             quorums.0.iter().map(|part| (part.approvals, part.group.len())).collect();
         assert_eq!(parts, [(1, 5), (3, 4)], "the board, then the desk");
@@ -120,13 +120,13 @@ mod tests {
 
     #[test]
     fn approvals_by_nobody_or_by_one_person_are_too_few() {
-        let world = World::new();
+        let input = PolicyInput::new();
         let mut nobody = policy([]);
         nobody.rules.remove(1);
-        assert_eq!(world.refused(&nobody), ["approvals", "maker-not-checker"]);
+        assert_eq!(input.refused(&nobody), ["approvals", "maker-not-checker"]);
         nobody.rules.push(rule("x-one", Approvals { require: vec![ask(1, "desk")] }));
-        world.is_refused(&nobody, "approvals");
+        input.is_refused(&nobody, "approvals");
         let unknown = rule("x-ghosts", Approvals { require: vec![ask(2, "ghosts")] });
-        assert_eq!(world.refused(&policy([unknown])), ["approvals", "maker-not-checker"]);
+        assert_eq!(input.refused(&policy([unknown])), ["approvals", "maker-not-checker"]);
     }
 }

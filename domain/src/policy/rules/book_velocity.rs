@@ -184,7 +184,7 @@ fn whose(group: &CountedFor) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::world::*;
+    use crate::policy::tests::inputs::*;
 
     fn limit(per: LimitPer, units: u128) -> BookVelocity {
         let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn it_neither_limits_withdrawals_nor_counts_as_their_limit() {
         let limited = policy([rule("x-books", limit(LimitPer::All, 0))]);
-        World::new().passes(&limited);
+        PolicyInput::new().passes(&limited);
         assert!(!limited.limits(&Scope::default(), Some(LTC)));
     }
 

@@ -199,41 +199,41 @@ mod tests {
         WalletId,
         clearance::Check,
         deposit::{BlockRef, DepositSeen, Origin},
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
         wallet::Tier,
     };
 
     #[test]
     fn cleared_demands_the_youngest_answer_that_a_rule_asks_for() {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
-        let mut world = World::new();
-        world.passes(&policy);
-        assert_eq!(world.ask(&policy).checks, [(Check::TravelRule, 3_600)].into());
+        let mut input = PolicyInput::new();
+        input.passes(&policy);
+        assert_eq!(input.ask(&policy).checks, [(Check::TravelRule, 3_600)].into());
         // No service is asked about a transfer that another rule refuses.
         policy.rules.push(rule("z-never", Demand::Forbid));
-        assert_eq!(world.ask(&policy).checks, [].into());
-        world.intent.amount = Amount::new(1);
+        assert_eq!(input.ask(&policy).checks, [].into());
+        input.intent.amount = Amount::new(1);
         policy.rules.clear();
-        assert_eq!(world.ask(&policy).checks, [].into());
+        assert_eq!(input.ask(&policy).checks, [].into());
     }
 
     #[test]
     fn cleared_asks_nothing_about_a_refill_of_our_own_wallet() {
         let policy = policy([rule("x-hour", cleared(3_600))]);
-        let mut world = World::new();
-        world.refills = Some(WalletId(id(40)));
-        world.passes(&policy);
-        assert_eq!(world.ask(&policy).checks, [].into());
+        let mut input = PolicyInput::new();
+        input.refills = Some(WalletId(id(40)));
+        input.passes(&policy);
+        assert_eq!(input.ask(&policy).checks, [].into());
     }
 
     /// Rules for certain destinations or initiators can't be about deposits.
     #[test]
     fn cleared_applies_to_deposits_in_its_scope() {
-        let world = World::new();
+        let input = PolicyInput::new();
         let seen = DepositSeen {
-            wallet: world.intent.wallet,
+            wallet: input.intent.wallet,
             address: address("rltc1qclient"),
-            account: world.intent.account,
+            account: input.intent.account,
             asset: LTC,
             amount: Amount::new(100),
             origin: Origin::Payment,
@@ -251,7 +251,7 @@ mod tests {
             client,
             class,
             wallet_tier,
-            prices: &world.prices,
+            prices: &input.prices,
         };
         let is_checked = |scope: Scope| {
             let demand = Demand::Cleared(Cleared { check: Check::Ownership, max_age_s: DAY });

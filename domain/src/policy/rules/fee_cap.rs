@@ -68,7 +68,7 @@ impl RuleParameters for FeeCap {
 mod tests {
     use crate::{
         Amount, Network, Rule,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
         statement::policy_facts,
     };
 
@@ -98,13 +98,13 @@ mod tests {
 
     #[test]
     fn fee_cap_must_apply_to_everything_that_passes() {
-        let mut world = World::new();
-        world.intent.fee_cap = Amount::new(11);
-        world.is_refused(&policy([]), "c-fee");
-        assert_eq!(world.ask(&policy([])).allowed().unwrap_err().rule, Rule::FeeCap);
-        world.intent.fee_cap = Amount::ZERO;
+        let mut input = PolicyInput::new();
+        input.intent.fee_cap = Amount::new(11);
+        input.is_refused(&policy([]), "c-fee");
+        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, Rule::FeeCap);
+        input.intent.fee_cap = Amount::ZERO;
         let mut uncapped = policy([]);
         uncapped.rules.remove(2);
-        world.is_refused(&uncapped, "fee-cap");
+        input.is_refused(&uncapped, "fee-cap");
     }
 }

@@ -18,16 +18,16 @@ impl RuleKind for Forbid {
 mod tests {
     use crate::{
         Rule,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
     };
 
     #[test]
     fn forbid_beats_permit_wherever_it_stands() {
-        let world = World::new();
+        let input = PolicyInput::new();
         let mut forbidden = policy([rule("x-forbid", Demand::Forbid)]);
-        world.is_refused(&forbidden, "x-forbid");
+        input.is_refused(&forbidden, "x-forbid");
         forbidden.rules.rotate_right(1);
-        world.is_refused(&forbidden, "x-forbid");
-        assert_eq!(world.ask(&forbidden).allowed().unwrap_err().rule, Rule::Policy);
+        input.is_refused(&forbidden, "x-forbid");
+        assert_eq!(input.ask(&forbidden).allowed().unwrap_err().rule, Rule::Policy);
     }
 }

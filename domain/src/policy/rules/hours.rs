@@ -199,13 +199,13 @@ impl fmt::Display for MinuteOfDay {
 #[cfg(test)]
 mod tests {
     use super::MinuteOfDay;
-    use crate::policy::{tests::world::*, *};
+    use crate::policy::{tests::inputs::*, *};
 
     #[test]
     fn hours_include_their_first_minute_but_not_their_last() {
         let days = BTreeSet::from([Day::Monday, Day::Friday]);
         let office = policy([rule("x-hours", Hours { days, from_minute: 540, to_minute: 1_020 })]);
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         for (seconds, open) in [
             (540 * 60 - 1, false),
             (540 * 60, true),
@@ -215,8 +215,8 @@ mod tests {
             (4 * DAY + 600 * 60, true),
             (7 * DAY + 600 * 60, true),
         ] {
-            world.at = at(seconds);
-            assert_eq!(world.refused(&office).is_empty(), open, "{}", world.at);
+            input.at = at(seconds);
+            assert_eq!(input.refused(&office).is_empty(), open, "{}", input.at);
         }
     }
 
@@ -224,7 +224,7 @@ mod tests {
     fn hours_over_midnight_belong_to_the_day_that_they_begin_on() {
         let days = BTreeSet::from([Day::Sunday]);
         let night = policy([rule("x-hours", Hours { days, from_minute: 1_320, to_minute: 360 })]);
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         for (seconds, open) in [
             (6 * DAY + 1_319 * 60, false),
             (6 * DAY + 1_320 * 60, true),
@@ -233,8 +233,8 @@ mod tests {
             (7 * DAY + 1_320 * 60, false),
             (6 * DAY, false),
         ] {
-            world.at = at(seconds);
-            assert_eq!(world.refused(&night).is_empty(), open, "{}", world.at);
+            input.at = at(seconds);
+            assert_eq!(input.refused(&night).is_empty(), open, "{}", input.at);
         }
     }
 

@@ -18,17 +18,17 @@ impl RuleKind for MakerNotChecker {
 mod tests {
     use crate::{
         PersonId, Rule,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
     };
 
     #[test]
     fn maker_not_checker_holds_always() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
-        world.passes(&asks_everybody);
-        world.maker = PersonId(id(1));
-        world.is_refused(&asks_everybody, "maker-not-checker");
-        world.passes(&policy([rule("x-mnc", Demand::MakerNotChecker)]));
-        assert_eq!(world.ask(&asks_everybody).allowed().unwrap_err().rule, Rule::MakerChecker);
+        input.passes(&asks_everybody);
+        input.maker = PersonId(id(1));
+        input.is_refused(&asks_everybody, "maker-not-checker");
+        input.passes(&policy([rule("x-mnc", Demand::MakerNotChecker)]));
+        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, Rule::MakerChecker);
     }
 }

@@ -81,13 +81,13 @@ impl Policy {
 mod tests {
     use crate::{
         WalletId,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
         wallet::Tier,
     };
 
     #[test]
     fn compromise_concerns_no_payment_and_rotation_beats_a_refresh() {
-        let world = World::new();
+        let input = PolicyInput::new();
         let on = |answer| Demand::Compromise(Compromise { answer });
         let both = policy([
             rule("x-refresh", on(OnCompromise::Refresh)),
@@ -97,10 +97,10 @@ mod tests {
                 on(OnCompromise::Rotate),
             ),
         ]);
-        world.passes(&both);
-        let verdicts = world.ask(&both).verdicts;
+        input.passes(&both);
+        let verdicts = input.ask(&both).verdicts;
         assert!(verdicts.iter().all(|verdict| verdict.kind != Kind::Compromise));
-        let network = world.intent.network();
+        let network = input.intent.network();
         let answer = |wallet| both.on_compromise(WalletId(id(wallet)), Tier::Hot, network);
         assert_eq!(answer(3), Some((&label("y-rotate"), OnCompromise::Rotate)));
         assert_eq!(answer(4), Some((&label("x-refresh"), OnCompromise::Refresh)));

@@ -22,17 +22,17 @@ impl RuleKind for OwnWallets {
 mod tests {
     use crate::{
         WalletId,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
     };
 
     #[test]
     fn own_wallets_allows_refills_and_no_payment() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let closed = policy([rule("x-own", Demand::OwnWallets)]);
-        world.is_refused(&closed, "x-own");
-        world.refills = Some(WalletId(id(40)));
+        input.is_refused(&closed, "x-own");
+        input.refills = Some(WalletId(id(40)));
         // It needs no place on the allowlist.
-        world.intent.destination = address("rltc1qours");
-        world.passes(&closed);
+        input.intent.destination = address("rltc1qours");
+        input.passes(&closed);
     }
 }

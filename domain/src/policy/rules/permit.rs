@@ -90,20 +90,20 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::policy::{tests::world::*, *};
+    use crate::policy::{tests::inputs::*, *};
 
     #[test]
     fn permit_must_apply_to_everything_that_passes() {
-        let world = World::new();
-        world.passes(&policy([]));
+        let input = PolicyInput::new();
+        input.passes(&policy([]));
         let mut only_eth = policy([]);
         only_eth.rules[0].scope.assets = BTreeSet::from([ETH]);
-        world.is_refused(&only_eth, "permit");
+        input.is_refused(&only_eth, "permit");
         only_eth.rules.push(scoped(
             "x-permit-ltc",
             Scope { networks: BTreeSet::from([Network::LITECOIN_REGTEST]), ..Scope::default() },
             Demand::Permit,
         ));
-        world.passes(&only_eth);
+        input.passes(&only_eth);
     }
 }

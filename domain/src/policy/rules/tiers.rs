@@ -185,7 +185,7 @@ impl Tiers {
 mod tests {
     use crate::{
         Rule, Timestamp,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
     };
 
     fn step(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> Step {
@@ -197,54 +197,54 @@ mod tests {
         let measure = Measure::AssetAmount(LTC);
         let steps = vec![step(100, 1, "board", 0), step(200, 3, "board", 60)];
         let tiered = policy([rule("x-tiers", Tiers { measure, steps })]);
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         for (amount, approvals, delay_s) in [(1, 1, 0), (100, 1, 0), (101, 3, 60), (200, 3, 60)] {
-            world.intent.amount = Amount::new(amount);
-            let decision = world.ask(&tiered);
+            input.intent.amount = Amount::new(amount);
+            let decision = input.ask(&tiered);
             let asked_for: Vec<_> = decision.quorums.0.iter().map(|part| part.approvals).collect();
             assert_eq!((asked_for, decision.delay_s), (vec![approvals, 2], delay_s), "{amount}");
         }
-        world.intent.amount = Amount::new(201);
-        world.is_refused(&tiered, "x-tiers");
-        assert_eq!(world.ask(&tiered).allowed().unwrap_err().rule, Rule::AmountTier);
-        world.intent.asset = ETH;
-        world.intent.network = world.intent.asset.network();
-        world.intent.destination = address("0xexchange");
-        world.passes(&tiered);
+        input.intent.amount = Amount::new(201);
+        input.is_refused(&tiered, "x-tiers");
+        assert_eq!(input.ask(&tiered).allowed().unwrap_err().rule, Rule::AmountTier);
+        input.intent.asset = ETH;
+        input.intent.network = input.intent.asset.network();
+        input.intent.destination = address("0xexchange");
+        input.passes(&tiered);
     }
 
     #[test]
     fn tiers_by_value_round_up_and_refuse_a_stale_price() {
         let steps = vec![step(150, 1, "board", 0), step(300, 2, "board", 0)];
         let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
-        let mut world = World::new();
-        world.is_refused(&tiered, "x-tiers");
+        let mut input = PolicyInput::new();
+        input.is_refused(&tiered, "x-tiers");
         // 1.5 LTC at 100.00 are exactly 150.00; a base unit more is a cent more.
-        world.quote(LTC, 100, world.at);
-        world.intent.amount = Amount::new(150_000_000);
-        assert_eq!(world.ask(&tiered).quorums.0[0].approvals, 1);
-        world.intent.amount = Amount::new(150_000_001);
-        let decision = world.ask(&tiered);
+        input.quote(LTC, 100, input.at);
+        input.intent.amount = Amount::new(150_000_000);
+        assert_eq!(input.ask(&tiered).quorums.0[0].approvals, 1);
+        input.intent.amount = Amount::new(150_000_001);
+        let decision = input.ask(&tiered);
         assert_eq!(decision.quorums.0[0].approvals, 2);
         assert_eq!(decision.priced.unwrap().value, Amount::new(151));
-        world.at = world.at.plus_seconds(600);
-        world.passes(&tiered);
-        world.at = Timestamp::from_micros(world.at.micros() + 1);
-        world.is_refused(&tiered, "x-tiers");
+        input.at = input.at.plus_seconds(600);
+        input.passes(&tiered);
+        input.at = Timestamp::from_micros(input.at.micros() + 1);
+        input.is_refused(&tiered, "x-tiers");
     }
 
     #[test]
     fn tiers_by_value_keep_the_price_that_was_asked_with() {
         let steps = vec![step(150, 1, "board", 0)];
         let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
-        let mut world = World::new();
-        world.intent.amount = Amount::new(100_000_000);
-        world.quote(LTC, 100, world.at);
-        world.priced = world.ask(&tiered).priced;
+        let mut input = PolicyInput::new();
+        input.intent.amount = Amount::new(100_000_000);
+        input.quote(LTC, 100, input.at);
+        input.priced = input.ask(&tiered).priced;
         // The price has changed since, but not the question that people answered.
-        world.quote(LTC, 1_000, world.at.plus_seconds(1));
-        world.passes(&tiered);
-        world.priced = None;
-        world.is_refused(&tiered, "x-tiers");
+        input.quote(LTC, 1_000, input.at.plus_seconds(1));
+        input.passes(&tiered);
+        input.priced = None;
+        input.is_refused(&tiered, "x-tiers");
     }
 }

@@ -330,11 +330,11 @@ impl Policy {
 mod tests {
     use crate::{
         PersonId, WalletId,
-        policy::{tests::world::*, *},
+        policy::{tests::inputs::*, *},
         usage::{CountedFor, Requested},
     };
 
-    /// The limit is `rules[4]`, after the four rules that every policy of `world` has.
+    /// The limit is `rules[4]`, after the four rules that every policy of `inputs` has.
     fn velocity(window_s: u64, per: LimitPer, max: VelocityLimit) -> Policy {
         policy([rule("x-velocity", Velocity { window_s, per, max })])
     }
@@ -345,43 +345,43 @@ mod tests {
 
     #[test]
     fn velocity_counts_this_transfer_too() {
-        let mut world = World::new();
-        world.passes(&velocity(DAY, LimitPer::Wallet, units(100)));
-        world.is_refused(&velocity(DAY, LimitPer::Wallet, units(99)), "x-velocity");
-        world.before(20, at(0), 50, None);
-        world.passes(&velocity(DAY, LimitPer::Wallet, units(150)));
-        world.is_refused(&velocity(DAY, LimitPer::Wallet, units(149)), "x-velocity");
+        let mut input = PolicyInput::new();
+        input.passes(&velocity(DAY, LimitPer::Wallet, units(100)));
+        input.is_refused(&velocity(DAY, LimitPer::Wallet, units(99)), "x-velocity");
+        input.before(20, at(0), 50, None);
+        input.passes(&velocity(DAY, LimitPer::Wallet, units(150)));
+        input.is_refused(&velocity(DAY, LimitPer::Wallet, units(149)), "x-velocity");
     }
 
     #[test]
     fn velocity_forgets_an_hour_that_is_a_window_old() {
-        let mut world = World::new();
-        world.before(20, at(0), 50, None);
+        let mut input = PolicyInput::new();
+        input.before(20, at(0), 50, None);
         let limit = velocity(3_600, LimitPer::Client, units(149));
-        world.at = at(7_199);
-        world.is_refused(&limit, "x-velocity");
-        world.at = at(7_200);
-        world.passes(&limit);
+        input.at = at(7_199);
+        input.is_refused(&limit, "x-velocity");
+        input.at = at(7_200);
+        input.passes(&limit);
     }
 
     /// A limit is per wallet, client, destination or initiator, or for all.
     #[test]
     fn velocity_is_counted_separately_for_each_kind_of_limit() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let other = WalletId(id(77));
-        world.usage.count(Requested { wallet: other, ..world.earlier_request(20, at(0), 1, None) });
+        input.usage.count(Requested { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
         let other = ClientId(id(77));
-        world
+        input
             .usage
-            .count(Requested { client: other, ..world.earlier_request(21, at(0), 10, None) });
+            .count(Requested { client: other, ..input.earlier_request(21, at(0), 10, None) });
         let other = address("rltc1qbank");
-        world
+        input
             .usage
-            .count(Requested { destination: other, ..world.earlier_request(22, at(0), 100, None) });
+            .count(Requested { destination: other, ..input.earlier_request(22, at(0), 100, None) });
         let other = PersonId(id(77));
-        world
+        input
             .usage
-            .count(Requested { initiator: other, ..world.earlier_request(23, at(0), 1_000, None) });
+            .count(Requested { initiator: other, ..input.earlier_request(23, at(0), 1_000, None) });
         for (per, sum) in [
             (LimitPer::Wallet, 1_210),
             (LimitPer::Client, 1_201),
@@ -389,60 +389,60 @@ mod tests {
             (LimitPer::Initiator, 211),
             (LimitPer::All, 1_211),
         ] {
-            world.passes(&velocity(DAY, per, units(sum)));
-            world.is_refused(&velocity(DAY, per, units(sum - 1)), "x-velocity");
+            input.passes(&velocity(DAY, per, units(sum)));
+            input.is_refused(&velocity(DAY, per, units(sum - 1)), "x-velocity");
         }
     }
 
     #[test]
     fn velocity_counts_transfers_of_the_assets_that_its_scope_names() {
-        let mut world = World::new();
-        world.before(20, at(0), 1, None);
-        world.usage.count(Requested { asset: ETH, ..world.earlier_request(21, at(0), 1, None) });
+        let mut input = PolicyInput::new();
+        input.before(20, at(0), 1, None);
+        input.usage.count(Requested { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
         let max = |transfers| VelocityLimit::Count { transfers };
-        world.passes(&velocity(DAY, LimitPer::All, max(3)));
-        world.is_refused(&velocity(DAY, LimitPer::All, max(2)), "x-velocity");
+        input.passes(&velocity(DAY, LimitPer::All, max(3)));
+        input.is_refused(&velocity(DAY, LimitPer::All, max(2)), "x-velocity");
         let mut only = velocity(DAY, LimitPer::All, max(2));
         only.rules[4].scope.assets = BTreeSet::from([LTC]);
-        world.passes(&only);
-        only.rules[4].scope.wallets = BTreeSet::from([world.intent.wallet]);
-        world.passes(&only);
+        input.passes(&only);
+        only.rules[4].scope.wallets = BTreeSet::from([input.intent.wallet]);
+        input.passes(&only);
     }
 
     #[test]
     fn velocity_in_value_uses_the_price_of_each_request() {
-        let mut world = World::new();
-        world.intent.amount = Amount::new(100_000_000);
-        world.before(20, at(0), 100_000_000, Some(500));
+        let mut input = PolicyInput::new();
+        input.intent.amount = Amount::new(100_000_000);
+        input.before(20, at(0), 100_000_000, Some(500));
         let max = |cents| VelocityLimit::Value { minor_units: Amount::new(cents) };
-        world.is_refused(&velocity(DAY, LimitPer::All, max(1_000)), "x-velocity");
-        world.quote(LTC, 90, world.at);
-        world.passes(&velocity(DAY, LimitPer::All, max(590)));
-        world.is_refused(&velocity(DAY, LimitPer::All, max(589)), "x-velocity");
+        input.is_refused(&velocity(DAY, LimitPer::All, max(1_000)), "x-velocity");
+        input.quote(LTC, 90, input.at);
+        input.passes(&velocity(DAY, LimitPer::All, max(590)));
+        input.is_refused(&velocity(DAY, LimitPer::All, max(589)), "x-velocity");
         // Without a price then, the present price counts.
-        world.before(21, at(0), 50_000_000, None);
-        world.passes(&velocity(DAY, LimitPer::All, max(635)));
-        world.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
+        input.before(21, at(0), 50_000_000, None);
+        input.passes(&velocity(DAY, LimitPer::All, max(635)));
+        input.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
         // There is no price of the other asset even now.
-        world.usage.count(Requested { asset: ETH, ..world.earlier_request(22, at(0), 1, None) });
-        world.is_refused(&velocity(DAY, LimitPer::All, max(1_000_000)), "x-velocity");
+        input.usage.count(Requested { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });
+        input.is_refused(&velocity(DAY, LimitPer::All, max(1_000_000)), "x-velocity");
     }
 
     #[test]
     fn the_usage_of_a_limit_is_told_for_each_of_its_wallets() {
-        let mut world = World::new();
-        world.own(3, "rltc1qours");
-        world.own(77, "rltc1qother");
-        world.before(20, at(0), 50, None);
-        world.before(21, at(0), 5, None);
+        let mut input = PolicyInput::new();
+        input.own(3, "rltc1qours");
+        input.own(77, "rltc1qother");
+        input.before(20, at(0), 50, None);
+        input.before(21, at(0), 5, None);
         let other = WalletId(id(77));
-        world.usage.count(Requested { wallet: other, ..world.earlier_request(22, at(0), 7, None) });
+        input.usage.count(Requested { wallet: other, ..input.earlier_request(22, at(0), 7, None) });
         let mut limited = velocity(3_600, LimitPer::Wallet, units(100));
         let used = |policy: &Policy, time| {
             let used = policy.limits_used(
-                &world.usage,
-                (&world.wallets, &Clients::default()),
-                &world.usage.groups(),
+                &input.usage,
+                (&input.wallets, &Clients::default()),
+                &input.usage.groups(),
                 time,
             );
             used.into_iter().map(|used| (used.counted_for, used.used.units())).collect::<Vec<_>>()
@@ -457,24 +457,24 @@ mod tests {
 
     #[test]
     fn a_client_is_listed_after_its_transfer_is_over() {
-        let mut world = World::new();
-        let request = world.earlier_request(20, at(0), 50, None);
-        world.usage.count(request.clone());
-        world.usage.settle(request.transfer);
-        assert!(world.usage.groups().contains(&CountedFor::Client(request.client)));
-        assert!(world.usage.lists_all_groups());
+        let mut input = PolicyInput::new();
+        let request = input.earlier_request(20, at(0), 50, None);
+        input.usage.count(request.clone());
+        input.usage.settle(request.transfer);
+        assert!(input.usage.groups().contains(&CountedFor::Client(request.client)));
+        assert!(input.usage.lists_all_groups());
     }
 
     #[test]
     fn velocity_counts_no_later_transfers() {
-        let mut world = World::new();
+        let mut input = PolicyInput::new();
         let limit = velocity(DAY, LimitPer::All, units(150));
-        world.before(20, at(0), 50, None);
-        world.passes(&limit);
+        input.before(20, at(0), 50, None);
+        input.passes(&limit);
         // This is the transfer itself, which must not count twice.
-        world.before(1, world.at, 100, None);
-        world.before(21, world.at.plus_seconds(DAY), 150, None);
-        world.passes(&limit);
-        world.is_refused(&velocity(DAY, LimitPer::All, units(149)), "x-velocity");
+        input.before(1, input.at, 100, None);
+        input.before(21, input.at.plus_seconds(DAY), 150, None);
+        input.passes(&limit);
+        input.is_refused(&velocity(DAY, LimitPer::All, units(149)), "x-velocity");
     }
 }

@@ -150,21 +150,21 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::tests::world::*;
+    use crate::policy::tests::inputs::*;
 
     #[test]
     fn wallet_ceiling_limits_one_payment() {
-        let world = World::new();
-        world.passes(&policy([rule("x-ceiling", ceiling(LTC, 100))]));
-        world.is_refused(&policy([rule("x-ceiling", ceiling(LTC, 99))]), "x-ceiling");
+        let input = PolicyInput::new();
+        input.passes(&policy([rule("x-ceiling", ceiling(LTC, 100))]));
+        input.is_refused(&policy([rule("x-ceiling", ceiling(LTC, 99))]), "x-ceiling");
     }
 
     #[test]
     fn a_ceiling_for_all_wallets_does_not_limit_the_colder_one() {
-        let world = World::new();
-        let colder = world.intent.wallet;
+        let input = PolicyInput::new();
+        let colder = input.intent.wallet;
         let [max, keep, low] = [99, 50, 0].map(Amount::new);
         let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder };
-        world.passes(&policy([rule("x-ceiling", ceiling)]));
+        input.passes(&policy([rule("x-ceiling", ceiling)]));
     }
 }

@@ -1,6 +1,6 @@
 //! Tests that `docs/operate/policy-rules.md` and the code agree.
 
-use super::world::*;
+use super::inputs::*;
 use crate::policy::{rules::SOURCES, *};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,7 +45,10 @@ fn every_kind_of_rule_has_tests_in_its_file() {
         let is_compared = decisions.contains(&format!("\"kind\": \"{kind}\""))
             || file.contains(".verdict(")
             || [Kind::Compromise, Kind::BookVelocity].contains(kind);
-        assert!(is_compared, "no test of {kind} compares a whole verdict with `World::verdict`");
+        assert!(
+            is_compared,
+            "no test of {kind} compares a whole verdict with `PolicyInput::verdict`"
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Random policies and transfers for property tests. They have few different values, so that rules
 //! often apply, and often exactly at their limits.
 
-use super::{document::examples, world::*};
+use super::{document::examples, inputs::*};
 use crate::policy::*;
 use crate::{Amount, Timestamp};
 use proptest::{
@@ -113,7 +113,7 @@ pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, Demand)> {
     })
 }
 
-/// The policy of [`world`](super::world) or an empty one, with some more rules.
+/// The policy of [`inputs`](super::inputs) or an empty one, with some more rules.
 pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
     let based = prop_oneof![4 => Just(true), 1 => Just(false)];
     (based, vec(body(), 0..6)).prop_map(|(based, bodies)| {
@@ -127,38 +127,38 @@ pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
 }
 
 /// A transfer with earlier ones, now and then exactly at a limit.
-pub(in crate::policy) fn any_world() -> impl Strategy<Value = World> {
+pub(in crate::policy) fn any_input() -> impl Strategy<Value = PolicyInput> {
     let history = vec((0..96_u64, 0..150_u128, prop::option::of(0..150_u128)), 0..8);
     let amount = prop_oneof![Just(50), Just(100), Just(101), Just(150), Just(200), 1..250_u128];
     let transfer = (amount, 5..15_u128, 96..192_u64, any::<bool>(), any::<bool>());
     let quoted = prop::option::of(0..1_200_u64);
     (history, transfer, quoted, 1..10_u128).prop_map(
         |(mut history, (amount, fee, hours, bank, eth), quoted, maker)| {
-            let mut world = World::new();
-            world.at = at(hours * 3_600);
-            world.maker = crate::PersonId(id(maker));
+            let mut input = PolicyInput::new();
+            input.at = at(hours * 3_600);
+            input.maker = crate::PersonId(id(maker));
             history.sort_unstable();
             for (n, (hour, amount, value)) in (100..).zip(history) {
-                world.before(n, at(hour * 3_600), amount, value);
+                input.before(n, at(hour * 3_600), amount, value);
             }
-            world.intent.amount = Amount::new(amount);
-            world.intent.fee_cap = Amount::new(fee);
+            input.intent.amount = Amount::new(amount);
+            input.intent.fee_cap = Amount::new(fee);
             let to = if bank { "rltc1qbank" } else { "rltc1qexchange" };
-            world.intent.destination = address(to);
+            input.intent.destination = address(to);
             if eth {
-                world.intent.asset = ETH;
-                world.intent.network = world.intent.asset.network();
-                world.intent.destination = address("0xexchange");
+                input.intent.asset = ETH;
+                input.intent.network = input.intent.asset.network();
+                input.intent.destination = address("0xexchange");
             }
-            world.add_to_allowlist(LTC.network(), "rltc1qbank", at(80 * 3_600));
-            world.add_to_allowlist(LTC.network(), Address::ANY, Timestamp::EPOCH);
+            input.add_to_allowlist(LTC.network(), "rltc1qbank", at(80 * 3_600));
+            input.add_to_allowlist(LTC.network(), Address::ANY, Timestamp::EPOCH);
             if let Some(age) = quoted {
-                let then = Timestamp::from_micros(world.at.micros() - age * 1_000_000);
+                let then = Timestamp::from_micros(input.at.micros() - age * 1_000_000);
                 // 10^8 base units are worth 10^8 cents: a base unit is worth a cent.
-                world.quote(LTC, 100_000_000, then);
-                world.quote(ETH, 1_000_000_000_000_000_000, then);
+                input.quote(LTC, 100_000_000, then);
+                input.quote(ETH, 1_000_000_000_000_000_000, then);
             }
-            world
+            input
         },
     )
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     Amount, WalletId,
-    policy::{tests::random::*, tests::world::*, *},
+    policy::{tests::inputs::*, tests::random::*, *},
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -305,11 +305,11 @@ proptest! {
     #[test]
     fn a_tighter_policy_allows_nothing_more(
         (old, new) in changed(),
-        worlds in prop::collection::vec(any_world(), 8),
+        inputs in prop::collection::vec(any_input(), 8),
     ) {
         if new.tightens(&old).is_ok() {
-            for world in worlds {
-                let (was, now) = (world.ask(&old), world.ask(&new));
+            for input in inputs {
+                let (was, now) = (input.ask(&old), input.ask(&new));
                 prop_assert!(
                     was.allowed().is_ok() || now.allowed().is_err(),
                     "{old:#?}\n{new:#?}\n{was:#?}\n{now:#?}"

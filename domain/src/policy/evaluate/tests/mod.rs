@@ -5,28 +5,28 @@ mod wording;
 
 use crate::{
     Amount, ClientId, PersonId, WalletId,
-    policy::{tests::world::*, *},
+    policy::{tests::inputs::*, *},
     wallet::Tier,
 };
 use std::collections::BTreeSet;
 
 #[test]
 fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {
-    let mut world = World::new();
+    let mut input = PolicyInput::new();
     let mut open = policy([]);
-    world.intent.asset = admit(&mut open, "usdc", "0xab");
-    world.intent.network = world.intent.asset.network();
-    world.intent.destination = address("0xexchange");
-    world.passes(&open);
-    world.is_refused(&policy([]), "permit");
+    input.intent.asset = admit(&mut open, "usdc", "0xab");
+    input.intent.network = input.intent.asset.network();
+    input.intent.destination = address("0xexchange");
+    input.passes(&open);
+    input.is_refused(&policy([]), "permit");
     let mut closed = open.clone();
-    closed.tokens.0.get_mut(&world.intent.asset).unwrap().closed = true;
-    world.is_refused(&closed, "permit");
+    closed.tokens.0.get_mut(&input.intent.asset).unwrap().closed = true;
+    input.is_refused(&closed, "permit");
 }
 
 #[test]
 fn the_value_of_a_token_is_that_of_its_whole_units() {
-    let mut world = World::new();
+    let mut input = PolicyInput::new();
     let value = Demand::Velocity(Velocity {
         window_s: DAY,
         per: LimitPer::All,
@@ -34,33 +34,33 @@ fn the_value_of_a_token_is_that_of_its_whole_units() {
     });
     let mut limited = policy([rule("x-value", value)]);
     let usdc = admit(&mut limited, "usdc", "0xab");
-    (world.intent.asset, world.intent.destination) = (usdc, address("0xexchange"));
-    world.intent.network = usdc.network();
+    (input.intent.asset, input.intent.destination) = (usdc, address("0xexchange"));
+    input.intent.network = usdc.network();
     // A dollar for a million base units.
-    world.quote(usdc, 100, world.at);
+    input.quote(usdc, 100, input.at);
     for (amount, passes) in [(2_500_000, true), (2_500_001, false)] {
-        world.intent.amount = Amount::new(amount);
-        assert_eq!(world.ask(&limited).allowed().is_ok(), passes, "{amount}");
+        input.intent.amount = Amount::new(amount);
+        assert_eq!(input.ask(&limited).allowed().is_ok(), passes, "{amount}");
     }
 }
 
 #[test]
 fn an_amount_has_no_value_without_a_current_price() {
     let policy = policy([]);
-    let mut world = World::new();
-    let worth = |world: &World, at| {
-        let worth = policy.worth(LTC, Amount::new(150_000_000), &world.prices, at);
+    let mut input = PolicyInput::new();
+    let worth = |input: &PolicyInput, at| {
+        let worth = policy.worth(LTC, Amount::new(150_000_000), &input.prices, at);
         worth.map(|priced| priced.value)
     };
-    assert_eq!(worth(&world, world.at), None);
-    world.quote(LTC, 100, world.at);
-    assert_eq!(worth(&world, world.at.plus_seconds(600)), Some(Amount::new(150)));
-    assert_eq!(worth(&world, world.at.plus_seconds(601)), None);
+    assert_eq!(worth(&input, input.at), None);
+    input.quote(LTC, 100, input.at);
+    assert_eq!(worth(&input, input.at.plus_seconds(600)), Some(Amount::new(150)));
+    assert_eq!(worth(&input, input.at.plus_seconds(601)), None);
 }
 
 #[test]
 fn a_scope_applies_only_if_all_its_sets_match() {
-    let world = World::new();
+    let input = PolicyInput::new();
     let forbid = |scope| policy([scoped("x-forbid", scope, Demand::Forbid)]);
     let fits: [Scope; 7] = [
         Scope { assets: BTreeSet::from([LTC, ETH]), ..Scope::default() },
@@ -75,8 +75,8 @@ fn a_scope_applies_only_if_all_its_sets_match() {
         },
     ];
     for scope in fits {
-        world.is_refused(&forbid(scope.clone()), "x-forbid");
-        world.passes(&forbid(Scope { assets: BTreeSet::from([ETH]), ..scope }));
+        input.is_refused(&forbid(scope.clone()), "x-forbid");
+        input.passes(&forbid(Scope { assets: BTreeSet::from([ETH]), ..scope }));
     }
     for other in [
         Scope { wallets: BTreeSet::from([WalletId(id(4))]), ..Scope::default() },
@@ -92,7 +92,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
             ..Scope::default()
         },
     ] {
-        world.passes(&forbid(other));
+        input.passes(&forbid(other));
     }
 }
 
@@ -101,17 +101,17 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
     let scope = Scope { over, ..Scope::default() };
     let above = policy([scoped("x-above", scope, Delay { seconds: 60 })]);
-    let mut world = World::new();
-    world.is_refused(&above, "x-above");
-    world.quote(LTC, 1, world.at);
-    assert_eq!(world.ask(&above).delay_s, 0, "one cent is not above one cent");
-    world.intent.amount = Amount::new(100_000_001);
-    assert_eq!(world.ask(&above).delay_s, 60);
+    let mut input = PolicyInput::new();
+    input.is_refused(&above, "x-above");
+    input.quote(LTC, 1, input.at);
+    assert_eq!(input.ask(&above).delay_s, 0, "one cent is not above one cent");
+    input.intent.amount = Amount::new(100_000_001);
+    assert_eq!(input.ask(&above).delay_s, 60);
 }
 
 #[test]
 fn every_verdict_says_what_the_rule_looked_at() {
-    let decision = World::new().ask(&policy([]));
+    let decision = PolicyInput::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
     let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "fee-cap"];

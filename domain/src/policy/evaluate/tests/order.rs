@@ -1,7 +1,7 @@
 //! Tests what holds for every policy: the order of rules never matters, and a new rule takes no
 //! refusal back.
 
-use crate::policy::{tests::random::*, tests::world::*, *};
+use crate::policy::{tests::inputs::*, tests::random::*, *};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -30,10 +30,10 @@ proptest! {
             let rules = Just(policy.rules.clone()).prop_shuffle();
             (Just(policy.clone()), rules.prop_map(move |rules| Policy { rules, ..policy.clone() }))
         }),
-        world in any_world(),
+        input in any_input(),
     ) {
-        let decision = world.ask(&policy);
-        prop_assert_eq!(&decision, &world.ask(&shuffled));
+        let decision = input.ask(&policy);
+        prop_assert_eq!(&decision, &input.ask(&shuffled));
         prop_assert!(decision.verdicts.is_sorted_by(|a, b| a.rule < b.rule));
     }
 
@@ -41,12 +41,12 @@ proptest! {
     fn a_new_rule_takes_no_refusal_back(
         policy in any_policy(),
         (scope, demand) in body(),
-        world in any_world(),
+        input in any_input(),
     ) {
         let kind = demand.kind();
-        let (before, mut more) = (world.ask(&policy), policy.clone());
+        let (before, mut more) = (input.ask(&policy), policy.clone());
         more.rules.push(scoped("z-added", scope, demand));
-        let after = world.ask(&more);
+        let after = input.ask(&more);
         let verdicts = by_rule(&after);
         for rule in &policy.rules {
             let was = before.verdicts.iter().find(|verdict| verdict.rule == rule.id);
@@ -63,16 +63,16 @@ proptest! {
     #[test]
     fn whatever_passes_is_permitted_allowlisted_capped_and_approved(
         policy in any_policy(),
-        world in any_world(),
+        input in any_input(),
     ) {
-        let decision = world.ask(&policy);
+        let decision = input.ask(&policy);
         let any = |kind| decision.verdicts.iter().any(|v| v.kind == kind && v.passed
             && policy.rules.iter().any(|rule| rule.id == v.rule));
         if let Ok(quorums) = decision.allowed() {
             prop_assert!(any(Kind::Permit) && any(Kind::FeeCap));
-            prop_assert!(policy.label(world.intent.network(), &world.intent.destination).is_some());
+            prop_assert!(policy.label(input.intent.network(), &input.intent.destination).is_some());
             prop_assert!(quorums.check().is_ok());
-            let maker = [world.maker].into();
+            let maker = [input.maker].into();
             prop_assert!(quorums.still_possible_without(&maker));
         }
     }

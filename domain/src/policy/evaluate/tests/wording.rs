@@ -4,7 +4,7 @@
 
 use crate::{
     Amount, WalletId,
-    policy::{tests::world::*, *},
+    policy::{tests::inputs::*, *},
 };
 use std::{collections::BTreeSet, env, fs, path::Path};
 
@@ -37,10 +37,10 @@ fn rules() -> Vec<PolicyRule> {
 }
 
 /// Transfers for which each rule passes or refuses, for each of its reasons.
-fn worlds() -> Vec<World> {
-    let mut good = World::new();
+fn inputs() -> Vec<PolicyInput> {
+    let mut good = PolicyInput::new();
     good.quote(LTC, 100_000_000, good.at);
-    let changes: [fn(&mut World); 13] = [
+    let changes: [fn(&mut PolicyInput); 13] = [
         |_| (),
         |w| w.intent.amount = Amount::new(201),
         |w| w.before(20, w.at, 100, Some(100)),
@@ -62,19 +62,19 @@ fn worlds() -> Vec<World> {
         },
     ];
     let payments = changes.into_iter().map(|change| {
-        let mut world = good.clone();
-        change(&mut world);
-        world
+        let mut input = good.clone();
+        change(&mut input);
+        input
     });
-    payments.chain([World::new()]).collect()
+    payments.chain([PolicyInput::new()]).collect()
 }
 
 #[test]
 fn the_reasons_of_decisions_match_the_golden_file() {
     let mut policy = policy(rules());
-    let mut decisions: Vec<_> = worlds().iter().map(|world| world.ask(&policy)).collect();
+    let mut decisions: Vec<_> = inputs().iter().map(|input| input.ask(&policy)).collect();
     policy.rules.clear();
-    decisions.push(World::new().ask(&policy));
+    decisions.push(PolicyInput::new().ask(&policy));
     let kinds: BTreeSet<_> =
         decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
     // The other kinds compare their verdicts in their own files.

@@ -1,4 +1,4 @@
-//! A small world in which tests evaluate policies: two groups of people, a wallet, a price and
+//! The inputs with which tests evaluate policies: two groups of people, a wallet, a price and
 //! earlier transfers.
 
 use crate::policy::*;
@@ -122,7 +122,7 @@ pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str
 
 /// A transfer, and what the log knew when it was requested.
 #[derive(Clone, Debug)]
-pub(in crate::policy) struct World {
+pub(in crate::policy) struct PolicyInput {
     pub(in crate::policy) intent: Intent,
     pub(in crate::policy) maker: PersonId,
     /// The client's class.
@@ -138,11 +138,11 @@ pub(in crate::policy) struct World {
     pub(in crate::policy) refills: Option<WalletId>,
 }
 
-impl World {
+impl PolicyInput {
     /// A transfer of 100 base units of LTC to the exchange, on Monday at noon, without a price.
     pub(in crate::policy) fn new() -> Self {
         let people = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| PersonId(id(n))).collect();
-        let mut world = Self {
+        let mut input = Self {
             intent: Intent {
                 transfer: TransferId(id(1)),
                 account: AccountId(id(2)),
@@ -175,9 +175,9 @@ impl World {
             (Network::LITECOIN_REGTEST, "rltc1qbank"),
             (Network::ETHEREUM_DEV, "0xexchange"),
         ] {
-            world.add_to_allowlist(network, text, Timestamp::default());
+            input.add_to_allowlist(network, text, Timestamp::default());
         }
-        world
+        input
     }
 
     pub(in crate::policy) fn add_to_allowlist(

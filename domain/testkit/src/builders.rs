@@ -1,0 +1,156 @@
+//! Builds commands for any log, signed with the keys of [`key_of`].
+//!
+//! These functions need at most a [`State`], so they serve a [`TestLedger`](crate::TestLedger) and a running command bus
+//! alike. Amounts are in base units.
+
+use crate::names::{evidence, key_of, public, sign};
+use strongroom_domain::{
+    AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
+    PersonId, ProposalId, SignerId, Spends, State, Timestamp, TransferId, WalletId,
+    charter::{LogResumed, Resumption, ResumptionSignature},
+    key::{Confirmed, Proven},
+    proposal_context,
+    signer::{ProgramReport, Running},
+    statement::{self, Answer},
+    transfer::Abstention,
+    wallet::{Funds, Holding},
+};
+
+/// The ID of an initialized log.
+pub fn log_id(state: &State) -> LogId {
+    state.charter.in_force().unwrap().log
+}
+
+/// The message that `who` signs to vote. A placeholder if the proposal isn't open, so that tests can try a late vote.
+pub fn approval_message(
+    state: &State,
+    proposal: ProposalId,
+    who: PersonId,
+    answer: Answer,
+) -> String {
+    let answers = state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
+    match (proposal_context(state, proposal), answers) {
+        (Ok(context), Some(answers)) => statement::approval(state, &context, answers, answer, who),
+        _ => "there is nothing to answer".to_owned(),
+    }
+}
+
+/// `who`'s signed vote.
+pub fn vote(state: &State, proposal: ProposalId, who: PersonId, answer: Answer) -> Command {
+    let key = key_of(who.0);
+    let evidence = evidence(&key, &approval_message(state, proposal, who, answer));
+    Command::AnswerProposal { proposal, answer, approver: who, key: public(&key), evidence }
+}
+
+/// A certificate for a rollback of the log, signed by these approvers.
+pub fn rollback_certificate(resumption: Resumption, who: &[PersonId]) -> LogResumed {
+    let signature = |person: &PersonId| {
+        let key = key_of(person.0);
+        let text = statement::resumption(&resumption, *person);
+        ResumptionSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+    };
+    LogResumed { signatures: who.iter().map(signature).collect(), resumption }
+}
+
+/// A simulated signer's confirmation of the result of a key ceremony.
+pub fn confirm_key(
+    log: LogId,
+    key: KeyId,
+    signer: SignerId,
+    public_key: Bytes,
+    public_package: Bytes,
+) -> Command {
+    let text = statement::confirmation(log, key, signer, &public_key, &public_package);
+    let signature = sign(&key_of(signer.0), &text);
+    Command::ConfirmKey {
+        key,
+        confirmed: Confirmed { signer, public_key, public_package, signature },
+    }
+}
+
+/// An invalid proof of possession. It lets the key hold funds, but signers refuse to pay to the key, and auditors reject
+/// the log.
+pub fn placeholder_proof(key: KeyId) -> Command {
+    Command::ProveKey { key, proven: Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64])] } }
+}
+
+/// The build that signers report in tests.
+pub fn signer_build() -> Running {
+    Running { program: Digest([1; 32]), hsm: None }
+}
+
+/// A signer's report of [`signer_build`]. `sign_text` signs with its identity key.
+pub fn build_report(
+    log: LogId,
+    signer: SignerId,
+    at: Timestamp,
+    sign_text: impl Fn(&str) -> Bytes,
+) -> ProgramReport {
+    let signature = sign_text(&statement::program(log, signer, &signer_build(), at));
+    ProgramReport { running: signer_build(), enclave: None, at, signature }
+}
+
+/// Records that the server has connected to a simulated signer.
+pub fn reach_signer(log: LogId, signer: SignerId, at: Timestamp) -> Command {
+    let report = build_report(log, signer, at, |text| sign(&key_of(signer.0), text));
+    Command::ReachSigner { signer, report }
+}
+
+/// A plain withdrawal, whose account also pays the fee.
+pub fn withdrawal_intent(
+    transfer: TransferId,
+    account: AccountId,
+    wallet: WalletId,
+    asset: Asset,
+    destination: Address,
+    amount: u128,
+    max_fee: u128,
+) -> Intent {
+    Intent {
+        transfer,
+        account,
+        wallet,
+        network: asset.network(),
+        asset,
+        amount: Amount::new(amount),
+        includes_fee: false,
+        destination,
+        request: None,
+        call: None,
+        to_contract: false,
+        reference: None,
+        fees_from: account,
+        fee_cap: Amount::new(max_fee),
+    }
+}
+
+/// What a transfer's next attempt spends: its reservation if it has one, and otherwise the first free UTXO or nonce.
+pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
+    let Holding { network, funds, .. } = state.wallets[&wallet].holding().unwrap();
+    match funds {
+        Funds::Coins(coins) => Spends::Utxos(match coins.reserved.get(&transfer) {
+            Some(mine) => mine.keys().cloned().collect(),
+            None => coins.free.keys().take(1).cloned().collect(),
+        }),
+        Funds::Balance(_) if network.funds() != FundsModel::Nonces => {
+            Spends::Balance { own_pays_fee: false }
+        }
+        Funds::Balance(balance) => Spends::AccountNonce(match balance.reserved.get(&transfer) {
+            Some(mine) => mine.account_nonce.unwrap(),
+            None => balance.lowest_nonce(),
+        }),
+    }
+}
+
+/// A simulated signer's promise that it has not signed the transfer and never will.
+pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> Abstention {
+    let text = statement::abstention(log, transfer, signer);
+    Abstention { signer, signature: sign(&key_of(signer.0), &text) }
+}
+
+/// The abstentions of all signers that the transfer's attempts named.
+pub fn abstentions(state: &State, transfer: TransferId) -> Vec<Abstention> {
+    let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
+    let named = attempts.into_iter().flat_map(|attempts| &attempts.named);
+    named.map(|signer| abstention(log_id(state), transfer, *signer)).collect()
+}

@@ -1,0 +1,209 @@
+//! Governance configurations and policies, and the genesis entry that puts them in force.
+//!
+//! Start from [`charter_for`] and [`policy_for`], and override only the fields that the test is about.
+
+use crate::{checkpoints::log_keys, names::*};
+use ed25519_dalek::SigningKey;
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
+    approval_key::ApprovalKey,
+    charter::{
+        CharterText, Enrolment, Founded, FoundingSignature, Governance, Link, ML_DSA_44_KEY_BYTES,
+        NEWEST_EDITION, OutsideWitness, Person, Role, WitnessAlgorithm, Witnessing,
+    },
+    policy::{
+        Approvals, Demand, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, Scope,
+        Step, Tiers,
+    },
+    statement,
+};
+
+/// Requires this many approvals from one group.
+pub fn quorum(approvals: u8, group: &str) -> Vec<Requirement> {
+    vec![Requirement { approvals, group: label(group) }]
+}
+
+/// A policy rule that applies to every withdrawal.
+pub fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+    PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
+}
+
+/// An allowlist entry that permits no contract calls.
+pub fn allowlisted(network: Network, address: Address, name: &str) -> Destination {
+    Destination { network, address, label: label(name), calls: Vec::new() }
+}
+
+/// Requires two approvals of the group `board` for every withdrawal. `max_fees` are in base units, and deposits on
+/// their networks need one confirmation.
+pub fn policy_for(
+    destinations: Vec<Destination>,
+    max_fees: impl IntoIterator<Item = (Asset, u128)>,
+) -> Policy {
+    let mut rules = vec![
+        rule("permitted", Demand::Permit),
+        rule("two-agree", Approvals { require: quorum(2, "board") }),
+    ];
+    let mut confirmations = BTreeMap::new();
+    for (number, (asset, max)) in max_fees.into_iter().enumerate() {
+        rules.push(rule(&format!("fee-{number}"), FeeCap { asset, max: Amount::new(max) }));
+        confirmations.insert(asset.network(), 1);
+    }
+    Policy { destinations, rules, confirmations, ..policy() }
+}
+
+/// The policy of [`charter`], which has placeholder addresses.
+pub fn policy() -> Policy {
+    let up_to = |asset, max| {
+        Demand::Tiers(Tiers {
+            measure: Measure::AssetAmount(asset),
+            steps: vec![Step { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
+        })
+    };
+    let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
+    Policy {
+        version: 1,
+        destinations: vec![
+            allowlisted(Network::LITECOIN_REGTEST, address("rltc1qexchange"), "exchange-ltc"),
+            allowlisted(Network::ETHEREUM_DEV, address("0xExchange"), "exchange-eth"),
+        ],
+        rules: vec![
+            rule("amounts-ltc", up_to(LTC, 10_000_000)),
+            rule("amounts-eth", up_to(ETH, 1_000_000)),
+            rule("fee-ltc", fee(LTC)),
+            rule("fee-eth", fee(ETH)),
+            rule("permitted", Demand::Permit),
+        ],
+        confirmations: BTreeMap::from([(Network::LITECOIN_REGTEST, 3), (Network::ETHEREUM_DEV, 2)]),
+        settled_after: [].into(),
+        cancellation_fees: [].into(),
+        tokens: Tokens::default(),
+        upkeep: [].into(),
+        proposal_lifetime_s: 86_400,
+        prices: None,
+        reserves_every_s: None,
+        bookings: Vec::new(),
+        visits: None,
+        compliance: None,
+    }
+}
+
+/// A person, with a key if they approve or decide about clearances.
+pub fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
+    let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
+    let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
+    Person {
+        id,
+        roles: roles.iter().copied().collect(),
+        groups: groups.iter().map(|group| label(group)).collect(),
+        approval_keys: if signs { vec![key] } else { Vec::new() },
+        invitation: None,
+        program: false,
+    }
+}
+
+/// A group that decides everything, with so many approvals.
+pub fn governance(approvals: u8, group: &str) -> Governance {
+    let quorum = || quorum(approvals, group);
+    Governance {
+        policy: quorum(),
+        people: quorum(),
+        keys: quorum(),
+        release: quorum(),
+        compliance: Vec::new(),
+        policy_delay_s: 0,
+    }
+}
+
+/// The link of a connected signer that cosigns with this key.
+pub fn link(witness: &SigningKey) -> Link {
+    Link::Connected { witness_key: public(witness) }
+}
+
+/// Enrolls the simulated [`signer`] `n`. Its identity and witness keys are real, but not its sealing key.
+pub fn simulated_signer(n: u8) -> Enrolment {
+    Enrolment {
+        id: signer(n),
+        identity_key: public(&key_of(signer(n).0)),
+        sealing_key: Bytes(vec![n; 32]),
+        link: link(&witness_key_of(n)),
+        label: None,
+        running: None,
+    }
+}
+
+/// The configuration in the domain's golden files. Its ML-DSA keys are placeholders, so its log can't have checkpoints.
+pub fn charter() -> CharterText {
+    CharterText {
+        edition: 1,
+        log: LOG,
+        name: label("test-house"),
+        log_key: public(&key_of(LOG.0)),
+        log_key_ml_dsa_44: Bytes(vec![4; ML_DSA_44_KEY_BYTES]),
+        people: vec![
+            person(MAKER, &[Role::Initiator], &[]),
+            person(ANN, &[Role::Initiator, Role::Approver], &["board"]),
+            person(BEN, &[Role::Approver], &["board"]),
+            person(CAT, &[Role::Approver], &["board"]),
+            person(DAN, &[Role::Approver], &[]),
+            person(AUDITOR, &[Role::Auditor], &[]),
+            person(ADA, &[Role::Administrator], &[]),
+        ],
+        signers: (1..=4).map(simulated_signer).collect(),
+        witnessing: Witnessing {
+            max_age_s: 600,
+            outside: vec![
+                OutsideWitness {
+                    name: "witness.example/one".to_owned(),
+                    algorithm: WitnessAlgorithm::Ed25519,
+                    key: public(&witness_key_of(5)),
+                },
+                OutsideWitness {
+                    name: "witness.example/two".to_owned(),
+                    algorithm: WitnessAlgorithm::MlDsa44,
+                    key: Bytes(vec![5; ML_DSA_44_KEY_BYTES]),
+                },
+            ],
+        },
+        governance: governance(2, "board"),
+        policy: policy(),
+    }
+}
+
+/// A configuration with the users of [`charter`], [`OLA`] and the [`KEY_CUSTODIANS`]. Its log keys are [`log_keys`], and
+/// its signers are its only witnesses.
+pub fn charter_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> CharterText {
+    let verifier = log_keys(log, 0).verifier();
+    let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
+    let mut base = charter();
+    base.people.push(person(OLA, &[Role::Officer], &[]));
+    base.people.extend(KEY_CUSTODIANS.map(|id| person(id, &[Role::KeyCustodian], &[])));
+    base.witnessing.outside.clear();
+    CharterText {
+        edition: NEWEST_EDITION,
+        log,
+        log_key,
+        log_key_ml_dsa_44,
+        signers,
+        policy,
+        ..base
+    }
+}
+
+/// The charter with the founding signatures of `who`.
+pub fn founded(charter: CharterText, who: &[PersonId]) -> Founded {
+    let text = statement::founding(&charter);
+    let signature = |person: &PersonId| {
+        let key = key_of(person.0);
+        FoundingSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+    };
+    let distinct: BTreeSet<_> = who.iter().collect();
+    Founded { signatures: distinct.into_iter().map(signature).collect(), charter: charter.into() }
+}
+
+/// The genesis command for this configuration, signed by every human approver in it.
+pub fn genesis_command(charter: CharterText) -> Command {
+    let signs = |user: &&Person| user.roles.contains(&Role::Approver) && !user.program;
+    let approvers: Vec<_> = charter.people.iter().filter(signs).map(|user| user.id).collect();
+    Command::Found(founded(charter, &approvers))
+}

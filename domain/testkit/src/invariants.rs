@@ -1,0 +1,137 @@
+//! What must hold after every honest entry: the ledger balances, and the state's indexes match its aggregates.
+
+use crate::TestLedger;
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Amount, Event, Stream, Sums,
+    account::{AccountEvent, LedgerAccount},
+    proposal::{Opened, Subject},
+    wallet::{ChainAccount, Funds, Holding, Reservation, WalletEvent},
+};
+
+impl TestLedger {
+    /// Checks that debits equal credits after every event.
+    pub(crate) fn balance(&mut self, stream: Stream, event: &Event) {
+        let entries = match event {
+            Event::Account(AccountEvent::Posted(posted)) => &posted.entries,
+            Event::Account(AccountEvent::HoldPosted(posted)) => &posted.entries,
+            Event::Wallet(WalletEvent::Swept(swept)) => &swept.entries,
+            _ => return,
+        };
+        for entry in entries {
+            let amount = i128::try_from(entry.amount.units()).unwrap();
+            assert!(amount > 0, "an entry of nothing in {stream}");
+            *self.balances.entry(entry.debit).or_default() += amount;
+            *self.balances.entry(entry.credit).or_default() -= amount;
+        }
+        assert_eq!(self.balances.values().sum::<i128>(), 0, "debits equal credits");
+    }
+
+    /// Returns debits less credits.
+    pub fn debit_balance(&self, account: LedgerAccount) -> i128 {
+        self.balances.get(&account).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn check_totals(&self) {
+        let mut owed = Sums::new();
+        let mut holders = BTreeMap::<_, u32>::new();
+        for (id, account) in &self.state.accounts {
+            let claim = account.claim().unwrap();
+            let sum = owed.entry(claim.asset).or_default();
+            *sum = sum.checked_add(claim.total).unwrap_or(Amount::new(u128::MAX));
+            let held: u128 = claim.holds.values().map(|hold| hold.units()).sum();
+            assert_eq!(claim.pending(), Amount::new(held), "pending is the sum of the holds");
+            assert!(claim.pending() <= claim.total, "an account is overdrawn");
+            let total = i128::try_from(claim.total.units()).unwrap();
+            assert_eq!(
+                self.debit_balance(LedgerAccount::Client(*id)),
+                -total,
+                "the claim is what was credited"
+            );
+            let shortfall = i128::try_from(claim.shortfall.units()).unwrap();
+            assert_eq!(self.debit_balance(LedgerAccount::Shortfall(*id)), shortfall);
+            let client = claim.client;
+            let item = claim.asset.item();
+            *holders.entry(client).or_default() += 1;
+            let is_listed = self.state.item_accounts.contains(&(client, *id));
+            assert_eq!(is_listed, item.is_some(), "exactly the accounts in items are listed");
+        }
+        assert_eq!(self.state.account_holders, holders, "how many accounts each client has");
+        let mut waiting = BTreeSet::new();
+        for (id, transfer) in &self.state.transfers {
+            if ["checking", "awaiting-approval"].contains(&transfer.name()) {
+                let client = transfer.request().and_then(|request| request.client);
+                waiting.extend(client.map(|client| (client, *id)));
+            }
+        }
+        assert_eq!(self.state.waiting_transfers, waiting, "which transfers wait");
+        let mut open = BTreeSet::new();
+        for (id, proposal) in &self.state.proposals {
+            let opened = proposal.answers().map(|answers| &answers.opened);
+            let is_transfer = |opened: &&Opened| matches!(opened.subject, Subject::Transfer(_));
+            open.extend(
+                opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.maker, *id)),
+            );
+        }
+        assert_eq!(self.state.open_proposals, open, "which proposals each person has open");
+        owed.retain(|_, sum| !sum.is_zero());
+        assert_eq!(self.state.reserves.owed(), owed, "the totals are the sums of all claims");
+        for wallet in self.state.wallets.values() {
+            check_reserved_once(wallet.holding().unwrap());
+        }
+        for proposal in self.state.proposals.values() {
+            if let Some(answers) = proposal.answers() {
+                let has_declined = |person| answers.declined.contains_key(person);
+                assert!(!answers.approvals.keys().any(has_declined), "somebody answered twice");
+                assert!(
+                    !answers.approvals.contains_key(&answers.opened.maker),
+                    "the maker counted"
+                );
+            }
+        }
+    }
+}
+
+fn check_reserved_once(Holding { network, funds, .. }: &Holding) {
+    match funds {
+        Funds::Coins(coins) => {
+            let mut seen = BTreeSet::new();
+            for outpoint in coins.free.keys().chain(coins.reserved.values().flat_map(|m| m.keys()))
+            {
+                assert!(seen.insert(outpoint), "{outpoint} is reserved twice");
+            }
+            let amounts = coins.free.values().map(|coin| coin.amount.units());
+            assert_eq!(coins.free.sum(network.native_asset()).units(), amounts.sum::<u128>());
+            assert_eq!(coins.free.largest_first().count(), coins.free.len());
+        }
+        Funds::Balance(balance) => {
+            for asset in balance.assets() {
+                let balance_in = |(_, account): (_, &ChainAccount)| account.of(asset);
+                let amounts = balance.addresses().map(balance_in).map(|held| held.amount.units());
+                assert_eq!(balance.total(asset).units(), amounts.sum::<u128>());
+                let free =
+                    balance.addresses().map(balance_in).filter(|held| !held.free().is_zero());
+                assert_eq!(balance.free_at(asset).count(), free.count());
+            }
+            for (address, account) in balance.addresses() {
+                let reservations =
+                    balance.reserved.values().filter(|reservation| reservation.from == address);
+                let mut nonces = account.released.clone();
+                for nonce in reservations.clone().filter_map(|reserved| reserved.account_nonce) {
+                    assert!(nonces.insert(nonce), "a nonce is reserved twice");
+                }
+                for (asset, asset_balance) in &account.assets {
+                    let reserved_units = |reservation: &Reservation| {
+                        reservation.sums.get(asset).map_or(0, |amount| amount.units())
+                    };
+                    let held: u128 = reservations.clone().map(reserved_units).sum();
+                    assert_eq!(
+                        asset_balance.held(),
+                        Amount::new(held),
+                        "the sum of the reservations"
+                    );
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Ready-made ledgers with placeholder addresses and transactions, and the steps that continue them. `n` numbers a
+//! deposit or transfer.
+//!
+//! The placeholders satisfy `domain`, but not the content checks in `chains`, so signers and auditors reject these logs.
+
+use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
+use strongroom_domain::{
+    Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, PersonId,
+    Position, ProposalId, Refusal, WalletId,
+    charter::{CharterText, LogResumed, Resumption},
+    deposit::DepositSeen,
+    key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
+    policy::{Approvals, Demand, FeeCap, Policy},
+    wallet::Tier,
+};
+
+impl TestLedger {
+    /// Only a charter.
+    pub fn founded() -> Self {
+        Self::new(charter())
+    }
+
+    /// A certificate to go on from the last entry, signed by `who`.
+    pub fn certificate(&self, number: u32, who: &[PersonId]) -> LogResumed {
+        let from = self.state.head;
+        let abandoned = Head {
+            position: Position::new(from.position.get() + 9).unwrap(),
+            leaf: Digest([9; 32]),
+        };
+        builders::rollback_certificate(Resumption { log: LOG, number, abandoned, from }, who)
+    }
+
+    /// Two keys, with wallets, accounts and addresses, but no money.
+    pub fn with_wallets() -> Self {
+        Self::founded().create_wallets()
+    }
+
+    pub fn create_wallets(mut self) -> Self {
+        let ledger = &mut self;
+        ledger.make_key(frost_plan(), 0x90);
+        ledger.make_key(token_plan(), 0x91);
+        for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
+            ledger
+                .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+                .unwrap();
+        }
+        for (wallet, network, key) in [
+            (LTC_WALLET, Network::LITECOIN_REGTEST, FROST_KEY),
+            (ETH_WALLET, Network::ETHEREUM_DEV, TOKEN_KEY),
+        ] {
+            ledger
+                .execute(Command::CreateWallet {
+                    wallet,
+                    network,
+                    key,
+                    tier: Tier::Hot,
+                    person: MAKER,
+                })
+                .unwrap();
+        }
+        ledger.execute(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
+        ledger.execute(derive(LTC_WALLET, address("rltc1qchange"), Branch::Change, 0)).unwrap();
+        ledger.execute(derive(ETH_WALLET, eth_address(), Branch::Deposit, 0)).unwrap();
+        self
+    }
+
+    /// As [`Self::with_wallets`], with three deposits of 600 000 in each wallet.
+    pub fn funded() -> Self {
+        Self::with_wallets().fund()
+    }
+
+    pub fn fund(mut self) -> Self {
+        for n in 1..=3 {
+            for wallet in [LTC_WALLET, ETH_WALLET] {
+                self.deposit(wallet, n, 600_000);
+            }
+        }
+        self
+    }
+
+    /// 600 000 in the wallet and the account of [`ETH_WALLET`], on another network with ECDSA.
+    pub fn on(network: Network) -> Self {
+        let asset = network.native_asset();
+        let to = allowlisted(network, address("0xExchange"), "exchange");
+        let policy = Policy {
+            destinations: vec![to],
+            rules: vec![
+                rule("permitted", Demand::Permit),
+                rule("two-agree", Approvals { require: quorum(2, "board") }),
+                rule("fee", FeeCap { asset, max: Amount::new(10_000) }),
+            ],
+            confirmations: [(network, 1)].into(),
+            ..policy()
+        };
+        let mut ledger = Self::new(CharterText { policy, ..charter() });
+        ledger.make_key(token_plan(), 0x91);
+        let account = ETH_ACCOUNT;
+        let wallet = ETH_WALLET;
+        ledger
+            .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+            .unwrap();
+        let key = TOKEN_KEY;
+        let tier = Tier::Hot;
+        ledger
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .unwrap();
+        ledger.execute(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
+        let (_, seen) = seen(wallet, 1, 600_000);
+        let seen = DepositSeen { asset, ..seen };
+        let deposit = DepositId::of(network, &seen.place);
+        ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        ledger
+    }
+
+    /// Carries out the whole ceremony of a key.
+    pub fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
+        let proposal = ProposalId(uuid::Uuid::from_u128(proposal));
+        let maker = MAKER;
+        let expires_at = self.in_an_hour();
+        let cosigners = Vec::new();
+        let ask = |plan| Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
+        self.execute(ask(plan.clone())).unwrap();
+        self.approve(proposal, &[ANN, BEN]);
+        for holder in &plan.participants {
+            if plan.participants.len() > 1 {
+                self.execute(round_one(plan.key, *holder)).unwrap();
+            }
+        }
+        let length = if plan.protocol == Protocol::FrostEd25519 { 32 } else { 33 };
+        for holder in &plan.participants {
+            let public_key = Bytes(vec![2; length]);
+            self.execute(confirmation_of(plan.key, *holder, public_key)).unwrap();
+        }
+        self.run(builders::placeholder_proof(plan.key));
+    }
+
+    /// Records and credits deposit `n`.
+    pub fn deposit(&mut self, wallet: WalletId, n: u8, amount: u128) -> DepositId {
+        let (deposit, seen) = seen(wallet, n, amount);
+        self.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        self.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        deposit
+    }
+
+    /// The request for transfer `n`.
+    pub fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
+        let expires_at = self.in_an_hour();
+        let usual = intent(n, wallet, amount);
+        let holding = self.state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+        let network = holding.map_or(usual.network, |holding| holding.network);
+        let intent = Intent { network, asset: network.native_asset(), ..usual };
+        Command::RequestTransfer {
+            intent,
+            proposal: transfer_proposal(n),
+            maker: MAKER,
+            expires_at,
+        }
+    }
+
+    /// Requests transfer `n`, which two people approve.
+    pub fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
+        self.execute(self.request(n, wallet, amount)).unwrap();
+        self.approve(transfer_proposal(n), &[ANN, BEN]);
+    }
+
+    /// The failure of transfer `n`, with the abstention of every signer that an attempt named.
+    pub fn fail(&self, n: u8) -> Command {
+        fail_with(n, builders::abstentions(&self.state, transfer(n)))
+    }
+
+    /// An attempt that spends free funds.
+    pub fn attempt(&self, n: u8, attempt: u32) -> Command {
+        let transfer = transfer(n);
+        let request = self.state.transfers.get(&transfer).and_then(|transfer| transfer.request());
+        let wallet = request.map_or(LTC_WALLET, |request| request.intent.wallet);
+        let spends = builders::spends(&self.state, wallet, transfer);
+        Command::AuthoriseAttempt { transfer, attempt: attempt_of(wallet, attempt), spends }
+    }
+
+    /// As [`Self::approve_transfer`], with a first attempt.
+    pub fn start_signing(&mut self, n: u8, wallet: WalletId, amount: u128) {
+        self.approve_transfer(n, wallet, amount);
+        self.execute(self.attempt(n, 1)).unwrap();
+    }
+
+    /// Whether signers would sign this attempt now.
+    pub fn authorised(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
+        self.audited.authorised(transfer(n), attempt, self.now).map(drop)
+    }
+
+    pub fn ask_multisig(&self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) -> Command {
+        let cosigners: Vec<_> = (0..cosigners)
+            .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
+            .collect();
+        let maker = MAKER;
+        let expires_at = self.in_an_hour();
+        Command::RequestKey { proposal, plan, cosigners, maker, expires_at }
+    }
+
+    /// Carries out the ceremony of a multisig key. It has proven nothing yet.
+    pub fn make_multisig(&mut self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) {
+        let key = plan.key;
+        let signers = plan.participants.clone();
+        self.execute(self.ask_multisig(plan, cosigners, proposal)).unwrap();
+        self.approve(proposal, &[ANN, BEN]);
+        for signer in &signers {
+            self.execute(round_one(key, *signer)).unwrap();
+        }
+        for signer in signers {
+            let descriptor = Bytes(b"a descriptor".to_vec());
+            self.run(builders::confirm_key(LOG, key, signer, Bytes::default(), descriptor));
+        }
+    }
+
+    /// Lets every cosigner of a multisig key prove that it can sign.
+    pub fn prove_multisig(&mut self, key: KeyId) {
+        let active = self.state.keys[&key].active().unwrap();
+        let cosigners = active.holders.len() + active.cosigners.len();
+        for place in (1..).take(cosigners) {
+            let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
+            self.execute(Command::ProveCosigner { key, proven }).unwrap();
+        }
+        let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64]); cosigners] };
+        self.execute(Command::ProveKey { key, proven }).unwrap();
+    }
+}

@@ -13,7 +13,9 @@ mod copying;
 mod key_values;
 mod memory;
 pub mod postgres;
+mod process;
 pub mod repetitions;
+mod storing;
 mod tree;
 mod whole_log;
 
@@ -30,6 +32,8 @@ use strongroom_store::{PAGE_LIMIT, ReadError, Record};
 
 pub use key_values::key_values_suite;
 pub use memory::MemoryLog;
+pub use process::run_binary;
+pub use storing::{append_missing, export_bytes};
 pub use tree::{
     a_reopened_empty_log_is_empty, a_reopened_log_continues_unchanged,
     the_tree_is_that_of_the_entries, tiles_beyond_the_head_are_refused,

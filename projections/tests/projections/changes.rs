@@ -1,17 +1,16 @@
 //! The changes by which another database follows the reports.
 
-use crate::{questions::request, world::read};
+use crate::questions::request;
 use std::collections::BTreeMap;
-use strongroom_domain::Position;
 use strongroom_projections::{Change, Changes, REPORTS, Row};
 
 #[tokio::test]
 async fn the_last_change_of_each_row_is_what_the_report_says() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let changes = Changes::new().unwrap();
     let mut copy: BTreeMap<&str, BTreeMap<u64, Row>> = BTreeMap::new();
-    for record in world.log.read_from(Position::FIRST, 1000).await.unwrap() {
-        for change in changes.apply(read(&record), record.entry.actor.clone()).unwrap() {
+    for recorded in ledger.history {
+        for change in changes.apply(recorded, ledger.actor.to_owned()).unwrap() {
             let Change { report, row, content } = change;
             let rows = copy.entry(report).or_default();
             match content {

@@ -1,17 +1,19 @@
 //! Reports for auditors, with the controls that this repository has.
 
-use crate::{
-    questions::{open_epoch, request},
-    world::{LTC, OFFICER, World, read, signer, transfer},
-};
+use crate::questions::{four_transfers, open_epoch, request};
 use serde_json::Value;
 use std::{fs, path::Path};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{LTC, SECURITY_OFFICER, signer, transfer},
+};
 use strongroom_domain::{
-    Bytes, Command, Digest, Event, Head, PersonId, Position, Recorded, Stream,
+    Bytes, Command, Digest, Event, Head, PersonId, Recorded, Stream,
     key::{BackedUp, EpochAdvanced, KeyEvent, Retired},
     reserves::Aborted,
     signer::Running,
 };
+use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
     Clause, Control, Evidence, EvidenceReport, Period, parse_moment, read_controls,
 };
@@ -30,17 +32,17 @@ fn controls() -> Vec<Control> {
     controls
 }
 
-async fn evidence(world: &World, from: &str, to: &str) -> Evidence {
+fn evidence(ledger: &TestLedger, from: &str, to: &str) -> Evidence {
     let period = Period { from: parse_moment(from).unwrap(), to: parse_moment(to).unwrap() };
     let mut evidence = Evidence::new(period).unwrap();
-    for record in world.log.read_from(Position::FIRST, 1000).await.unwrap() {
-        evidence.push(&read(&record), &record.entry.actor).unwrap();
+    for recorded in &ledger.history {
+        evidence.push(recorded, ledger.actor).unwrap();
     }
     evidence
 }
 
-async fn report(world: &World, from: &str, to: &str) -> EvidenceReport {
-    evidence(world, from, to).await.report(controls(), None, None).unwrap()
+fn report(ledger: &TestLedger, from: &str, to: &str) -> EvidenceReport {
+    evidence(ledger, from, to).report(controls(), None, None).unwrap()
 }
 
 /// Without lines that have a hash of the log, because they change with every event's format.
@@ -53,15 +55,15 @@ fn control<'a>(report: &'a Value, id: &str) -> &'a Value {
     report["controls"].as_array().unwrap().iter().find(|control| control["id"] == id).unwrap()
 }
 
-#[tokio::test]
-async fn a_report_has_each_controls_population_exceptions_and_samples() {
-    let (world, ..) = request().await;
-    let report = report(&world, "2026-11-22", "2026-11-23").await;
+#[test]
+fn a_report_has_each_controls_population_exceptions_and_samples() {
+    let ledger = four_transfers();
+    let report = report(&ledger, "2026-11-22", "2026-11-23");
     let json: Value = serde_json::from_str(&report.json().unwrap()).unwrap();
-    assert_eq!(json["log"]["after"]["size"], world.state.head.position.get());
+    assert_eq!(json["log"]["after"]["size"], ledger.state.head.position.get());
     assert_eq!(json["log"]["before"]["size"], 0);
     let whole = control(&json, "the-log-has-no-gaps");
-    let size = world.state.head.position.get();
+    let size = ledger.state.head.position.get();
     assert_eq!((&whole["size"], &whole["positions"]), (&size.into(), &format!("1-{size}").into()));
     assert_eq!(whole["samples"].as_array().unwrap().len(), 25);
     assert_eq!(whole["exceptions_found"], Value::Array(Vec::new()));
@@ -75,30 +77,30 @@ async fn a_report_has_each_controls_population_exceptions_and_samples() {
     }
 }
 
-async fn unfinished_proofs(world: &World, to: &str) -> Value {
-    let report = report(world, "2026-11-22", to).await.json().unwrap();
+fn unfinished_proofs(ledger: &TestLedger, to: &str) -> Value {
+    let report = report(ledger, "2026-11-22", to).json().unwrap();
     let report: Value = serde_json::from_str(&report).unwrap();
     control(&report, "reserves-cover-claims")["exceptions_found"].clone()
 }
 
 /// Otherwise an institution could give up each proof that shows a gap, or leave it open.
-#[tokio::test]
-async fn a_proof_of_reserves_that_was_not_finished_is_an_exception() {
-    let (mut world, ..) = request().await;
-    open_epoch(&mut world).await;
-    assert_eq!(unfinished_proofs(&world, "2026-11-23").await, Value::Array(Vec::new()));
-    let late = unfinished_proofs(&world, "2026-12-10").await;
+#[test]
+fn a_proof_of_reserves_that_was_not_finished_is_an_exception() {
+    let mut ledger = four_transfers();
+    open_epoch(&mut ledger);
+    assert_eq!(unfinished_proofs(&ledger, "2026-11-23"), Value::Array(Vec::new()));
+    let late = unfinished_proofs(&ledger, "2026-12-10");
     assert_eq!(late[0]["reason"], "not finished after a week");
     let reason = "the node was behind".to_owned();
-    world.act(Command::AbortReserves(Aborted { epoch: 1, person: OFFICER, reason })).await.unwrap();
-    let given_up = unfinished_proofs(&world, "2026-11-23").await;
+    ledger.run(Command::AbortReserves(Aborted { epoch: 1, person: SECURITY_OFFICER, reason }));
+    let given_up = unfinished_proofs(&ledger, "2026-11-23");
     assert_eq!(given_up[0]["reason"], "given up: the node was behind");
 }
 
-#[tokio::test]
-async fn the_documentation_has_a_sample_of_todays_reports() {
-    let (world, ..) = request().await;
-    let evidence = evidence(&world, "2026-11-22", "2026-11-23").await;
+#[test]
+fn the_documentation_has_a_sample_of_todays_reports() {
+    let ledger = four_transfers();
+    let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
     let report = evidence.report(controls(), None, Some("sample".to_owned())).unwrap();
     let page = report.page().unwrap();
     if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
@@ -123,24 +125,24 @@ fn the_documentation_says_what_each_clause_asks_for() {
     }
 }
 
-#[tokio::test]
-async fn a_report_doesnt_depend_on_what_happened_after_its_period() {
-    let (mut world, ..) = request().await;
-    let before = report(&world, "2026-11-22", "2026-11-23").await.json().unwrap();
-    world.wait(86_400);
-    world.see(crate::world::LTC, 77, 5).await.unwrap();
-    let after = report(&world, "2026-11-22", "2026-11-23").await.json().unwrap();
+#[test]
+fn a_report_doesnt_depend_on_what_happened_after_its_period() {
+    let mut ledger = four_transfers();
+    let before = report(&ledger, "2026-11-22", "2026-11-23").json().unwrap();
+    ledger.wait(86_400);
+    ledger.see_deposit(LTC, 77, 5).unwrap();
+    let after = report(&ledger, "2026-11-22", "2026-11-23").json().unwrap();
     assert_eq!(before, after);
-    assert_ne!(before, report(&world, "2026-11-23", "2026-11-24").await.json().unwrap());
+    assert_ne!(before, report(&ledger, "2026-11-23", "2026-11-24").json().unwrap());
 }
 
 #[tokio::test]
 async fn a_server_makes_the_same_report_from_its_own_tables() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let from = parse_moment("2026-11-22").unwrap();
     let to = parse_moment("2026-11-23").unwrap();
     let own = projections.view(|view| view.evidence(from, to, controls())).unwrap();
-    let again = report(&world, "2026-11-22", "2026-11-23").await;
+    let again = report(&ledger, "2026-11-22", "2026-11-23");
     assert_eq!(own.json().unwrap(), again.json().unwrap());
 }
 
@@ -169,17 +171,17 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
     assert_eq!(read_controls(folder.path()).1.len(), 1, "an empty folder is a wrong one");
 }
 
-#[tokio::test]
-async fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
+#[test]
+fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     const ID: &str = "keys-are-in-validated-modules";
-    let (mut world, ..) = request().await;
+    let mut ledger = four_transfers();
     // Signer 4 has Ethereum's key in its HSM. Signer 1 has an HSM too, but its share is in software.
     for signer in [1, 4] {
         let hsm = Some("Maker Model 7.8".to_owned().try_into().unwrap());
         let running = Running { program: Digest::of(b"a program"), hsm };
-        world.report_program(signer, running, None).await;
+        ledger.report_build(signer, running, None);
     }
-    let evidence = evidence(&world, "2026-11-22", "2026-11-23").await;
+    let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
     let exceptions_with = |certificates: &str| -> Vec<String> {
         let mut control = controls().into_iter().find(|control| control.id == ID).unwrap();
         control.exceptions = control.exceptions.replace("(NULL, NULL)", certificates);
@@ -192,18 +194,18 @@ async fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     assert_eq!(exceptions_with("('Maker Model 7.8', '1234')"), [LTC.key().to_string()]);
 }
 
-#[tokio::test]
-async fn backup_shards_count_until_their_key_is_retired() {
-    let (world, ..) = request().await;
-    let mut evidence = evidence(&world, "2026-11-22", "2026-11-23").await;
-    let mut head = world.state.head;
+#[test]
+fn backup_shards_count_until_their_key_is_retired() {
+    let ledger = four_transfers();
+    let mut evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
+    let mut head = ledger.state.head;
     // Appends an event of the 2-of-3 key, and returns how many exceptions the two controls then have.
     let mut exceptions_after = |event: KeyEvent| {
         head = Head { position: head.position.next().unwrap(), ..head };
         let events = vec![(Stream::Key(LTC.key()), Event::Key(event))];
         // The tables of keys read only events, so any command will do.
-        let command = world.reach(signer(1));
-        evidence.push(&Recorded { head, time: world.now(), command, events }, "test").unwrap();
+        let command = reach_signer(LOG, signer(1), ledger.now);
+        evidence.push(&Recorded { head, time: ledger.now, command, events }, "test").unwrap();
         ["backup-shards-are-separated", "old-backup-shards-are-accounted-for"].map(|id| {
             let control = controls().into_iter().filter(|control| control.id == id).collect();
             evidence.report(control, None, None).unwrap().controls[0].exceptions_found.len()
@@ -213,7 +215,7 @@ async fn backup_shards_count_until_their_key_is_retired() {
         KeyEvent::from(BackedUp {
             signer: signer(holder),
             epoch,
-            taken_at: world.now(),
+            taken_at: ledger.now,
             threshold: 2,
             officers: officers.map(|id| PersonId(Uuid::from_u128(id))).to_vec(),
             commitment: Vec::new(),

@@ -1,25 +1,28 @@
 //! The reports are the same for any size of batches, and after any interruption.
 
-use crate::histories::{history, house};
-use crate::world::{LTC, World};
+use crate::{
+    histories::{base_ledger, history},
+    questions::memory_log,
+};
 use proptest::prelude::*;
 use rusqlite::{Connection, types::Value};
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{LTC, transfer_proposal},
+};
 use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Answer};
+use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
     QueryError, ReadOnly, RunError, TRANSFERS, View,
 };
-use strongroom_store::ledger::{Digest, Tile};
 use strongroom_store::{
     BoxFuture, Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription,
+    ledger::{Digest, Tile},
 };
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use strongroom_store_testkit::{MemoryLog, append_missing};
+use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 /// The first entries of a log, in small pages.
 struct Shown {
@@ -109,21 +112,22 @@ proptest! {
         runtime.block_on(async {
             let directory = tempfile::tempdir().unwrap();
             let (live, once) = (directory.path().join("live.db"), directory.path().join("once.db"));
-            let world = history(&choices).await;
-            let end = world.state.head.position.get();
+            let ledger = history(&choices);
+            let whole: Arc<dyn ReadLog> = memory_log(&ledger).await;
+            let end = ledger.state.head.position.get();
             let mut stops: Vec<u64> = stops.iter().map(|part| multiply(*part, end)).collect();
             stops.sort_unstable();
             stops.push(end);
             for stop in stops {
-                let log = shown(world.reader(), stop, page).await;
+                let log = shown(Arc::clone(&whole), stop, page).await;
                 let projections = Projections::open(&live).unwrap();
                 projections.run(log).await.unwrap();
                 assert_eq!(projections.head().position.get(), stop);
             }
             let projections = Projections::open(&once).unwrap();
-            projections.run(shown(world.reader(), end, 1000).await).await.unwrap();
+            projections.run(shown(whole, end, 1000).await).await.unwrap();
             assert_eq!(tables(&live), tables(&once));
-            compare_with_domain(&once, &world);
+            compare_with_domain(&once, &ledger);
         });
     }
 }
@@ -140,8 +144,8 @@ fn multiply(part: f64, total: u64) -> u64 {
 }
 
 /// Compares every account and transfer with `domain`, and checks the trial balance.
-fn compare_with_domain(path: &Path, world: &crate::world::World) {
-    let state = &world.state;
+fn compare_with_domain(path: &Path, ledger: &TestLedger) {
+    let state = &ledger.state;
     let compared = ReadOnly::open(path).unwrap().view(|view| {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
@@ -219,12 +223,14 @@ fn added_up_postings(view: &View<'_>) -> Result<BTreeMap<AccountId, u128>, Query
 async fn a_model_that_is_ahead_of_its_log_is_made_again() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
-    let world = house().await;
-    let end = world.state.head.position.get();
+    let ledger = base_ledger();
+    let end = ledger.state.head.position.get();
     let behind = 7;
     let projections = Projections::open(&path).unwrap();
-    projections.run(shown(world.reader(), end, 100).await).await.unwrap();
-    projections.run(shown(world.reader(), behind, 100).await).await.unwrap();
+    let log = memory_log(&ledger).await;
+    projections.run(shown(log, end, 100).await).await.unwrap();
+    let log = memory_log(&ledger).await;
+    projections.run(shown(log, behind, 100).await).await.unwrap();
     assert_eq!(projections.head().position.get(), behind);
     let newest = Page::newest(100);
     let entries = projections.view(|view| view.page(&ENTRIES, &Filter::default(), newest));
@@ -236,17 +242,19 @@ async fn a_model_that_is_ahead_of_its_log_is_made_again() {
 async fn a_model_of_another_log_is_made_again() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
-    let mut world = house().await;
-    let mut other = house().await;
-    let end = world.state.head.position.get();
+    let mut ledger = base_ledger();
+    let mut other = base_ledger();
+    let end = ledger.state.head.position.get();
     // The same length, but another last entry.
     other.wait(1);
     let projections = Projections::open(&path).unwrap();
-    other.see(crate::world::LTC, 1, 5).await.unwrap();
-    projections.run(shown(other.reader(), end + 1, 100).await).await.unwrap();
-    world.see(crate::world::LTC, 2, 6).await.unwrap();
-    projections.run(shown(world.reader(), end + 1, 100).await).await.unwrap();
-    assert_eq!(projections.head(), world.state.head);
+    other.see_deposit(LTC, 1, 5).unwrap();
+    let log = memory_log(&other).await;
+    projections.run(shown(log, end + 1, 100).await).await.unwrap();
+    ledger.see_deposit(LTC, 2, 6).unwrap();
+    let log = memory_log(&ledger).await;
+    projections.run(shown(log, end + 1, 100).await).await.unwrap();
+    assert_eq!(projections.head(), ledger.state.head);
     let first = projections.view(|view| view.find(&DEPOSITS, &Filter::default()));
     assert_eq!(first.unwrap().unwrap().text("amount"), "6");
 }
@@ -255,23 +263,25 @@ async fn a_model_of_another_log_is_made_again() {
 async fn a_reader_that_waits_for_an_entry_sees_it() {
     let directory = tempfile::tempdir().unwrap();
     let projections = Projections::open(directory.path().join("read.db")).unwrap();
-    let mut world = house().await;
+    let mut ledger = base_ledger();
+    let log = memory_log(&ledger).await;
     let running = {
         let projections = projections.clone();
-        let log = world.reader();
+        let log = Arc::clone(&log);
         tokio::spawn(async move { projections.run(log).await })
     };
     let soon = || Instant::now() + Duration::from_mins(1);
     for n in 0..5 {
-        world.see(crate::world::LTC, n, 5).await.unwrap();
-        let position = world.state.head.position.get();
+        ledger.see_deposit(LTC, n, 5).unwrap();
+        append_missing(&*log, &ledger.entries).await;
+        let position = ledger.state.head.position.get();
         projections.wait_for(position, soon()).await.unwrap();
-        let deposit = crate::world::World::deposit_id(crate::world::LTC, n);
+        let deposit = LTC.deposit(n);
         let deposit =
             projections.read(move |view| view.find(&DEPOSITS, &Filter::equals("deposit", deposit)));
         assert_eq!(deposit.await.unwrap().unwrap().position(), position);
     }
-    let head = world.state.head.position.get();
+    let head = ledger.state.head.position.get();
     let behind = projections.wait_for(head + 1, Instant::now()).await.unwrap_err();
     assert_eq!((behind.wanted, behind.reached), (head + 1, head));
     running.abort();
@@ -279,7 +289,8 @@ async fn a_reader_that_waits_for_an_entry_sees_it() {
 
 /// A log and its read model, in a test whose clock stands still while there is work.
 struct FollowedLog {
-    world: World,
+    ledger: TestLedger,
+    log: Arc<MemoryLog>,
     projections: Projections,
     running: JoinHandle<Result<(), RunError>>,
 }
@@ -287,23 +298,25 @@ struct FollowedLog {
 impl FollowedLog {
     /// Returns when all entries so far are committed.
     async fn start(path: &Path) -> Self {
-        let world = house().await;
+        let ledger = base_ledger();
         let projections = Projections::open(path).unwrap();
         let follower = projections.clone();
-        let log = world.reader();
-        let running = tokio::spawn(async move { follower.run(log).await });
-        projections.wait_for(world.state.head.position.get(), without_pause()).await.unwrap();
-        Self { world, projections, running }
+        let log = memory_log(&ledger).await;
+        let source = Arc::clone(&log);
+        let running = tokio::spawn(async move { follower.run(source).await });
+        projections.wait_for(ledger.state.head.position.get(), without_pause()).await.unwrap();
+        Self { ledger, log, projections, running }
     }
 
     /// Appends an entry with a deposit, and returns the filter that finds its row.
     async fn deposit(&mut self, number: u8) -> Filter {
-        self.world.see(LTC, number, 5).await.unwrap();
-        Filter::equals("deposit", World::deposit_id(LTC, number))
+        self.ledger.see_deposit(LTC, number, 5).unwrap();
+        append_missing(&*self.log, &self.ledger.entries).await;
+        Filter::equals("deposit", LTC.deposit(number))
     }
 
     fn log_end(&self) -> u64 {
-        self.world.state.head.position.get()
+        self.ledger.state.head.position.get()
     }
 
     fn committed(&self) -> u64 {
@@ -352,10 +365,10 @@ async fn what_was_not_committed_is_applied_after_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
     let mut model = FollowedLog::start(&path).await;
-    let before = model.world.state.head;
+    let before = model.ledger.state.head;
     let deposit = model.deposit(0).await;
     let end = model.log_end();
-    let FollowedLog { world, projections, running } = model;
+    let FollowedLog { log, projections, running, .. } = model;
     projections.wait_until_applied(end, without_pause()).await.unwrap();
     running.abort();
     running.await.unwrap_err();
@@ -363,7 +376,7 @@ async fn what_was_not_committed_is_applied_after_a_restart() {
 
     let projections = Projections::open(&path).unwrap();
     assert_eq!(projections.head(), before);
-    projections.run(shown(world.reader(), end, 100).await).await.unwrap();
+    projections.run(shown(log, end, 100).await).await.unwrap();
     assert!(projections.view(|view| view.find(&DEPOSITS, &deposit)).unwrap().is_some());
 }
 
@@ -382,8 +395,8 @@ async fn nobody_sees_a_part_of_an_entry_that_failed() {
     assert_eq!(tables(&path), before);
 }
 
-#[tokio::test]
-async fn a_file_that_is_something_else_is_left_alone() {
+#[test]
+fn a_file_that_is_something_else_is_left_alone() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log.db");
     let db = Connection::open(&path).unwrap();
@@ -396,14 +409,15 @@ async fn a_file_that_is_something_else_is_left_alone() {
 async fn a_model_of_another_build_is_made_again() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
-    let mut world = house().await;
-    let end = world.state.head.position.get();
-    Projections::open(&path).unwrap().run(shown(world.reader(), end, 9).await).await.unwrap();
+    let mut ledger = base_ledger();
+    let end = ledger.state.head.position.get();
+    let log = memory_log(&ledger).await;
+    Projections::open(&path).unwrap().run(shown(log, end, 9).await).await.unwrap();
     Connection::open(&path).unwrap().pragma_update(None, "user_version", 99).unwrap();
     assert!(matches!(ReadOnly::open(&path), Err(OpenError::Format { actual: 99, .. })));
     let projections = Projections::open(&path).unwrap();
     assert_eq!(projections.head().position.get(), 0);
-    let intent = world.intent(crate::world::LTC, 1, 10, 1);
-    assert!(world.request(intent, 1).await.is_err(), "there is no money yet");
-    assert!(world.answer(crate::world::question(1), 0, Answer::Approve).await.is_err());
+    let intent = ledger.intent(LTC, 1, 10, 1);
+    assert!(ledger.request_withdrawal(intent, 1).is_err(), "there is no money yet");
+    assert!(ledger.cast_vote(transfer_proposal(1), ANN, Answer::Approve).is_err());
 }

@@ -1,13 +1,15 @@
 //! Creates histories from random choices. Each choice gives one command or a few. `domain` refuses what isn't possible
 //! then, so every history is a valid one.
 
-use crate::world::{
-    ETH, Facts, LTC, MAKER, OFFICER, Side, World, question, read, signer, transfer,
+use std::{collections::BTreeSet, sync::LazyLock};
+use strongroom_chains_testkit::{
+    Outcome, Steps as _,
+    ids::{ETH, LTC, SECURITY_OFFICER, TestWallet, signer, transfer, transfer_proposal},
+    scenario,
+    signing::placeholder_keys,
 };
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use strongroom_domain::{
-    Branch, Bytes, Command, FreezeId, ProposalId, Refusal,
+    Branch, Bytes, Command, FreezeId, ProposalId,
     account::AccountEvent,
     deposit::{BlockRef, DepositEvent},
     freeze::{self, FreezeScope},
@@ -15,151 +17,135 @@ use strongroom_domain::{
     next_path,
     proposal::{Subject, Unfreeze},
     statement::Answer,
-    transfer::{AttemptSigned, Stopped, TransferEvent},
+    transfer::{Stopped, TransferEvent},
 };
-use strongroom_store::Position;
-use strongroom_store_testkit::MemoryLog;
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::reach_signer,
+    names::{ANN, BEN, CAT, LOG, MAKER},
+};
 use uuid::Uuid;
 
-/// An institution with keys, wallets, accounts and addresses, on a log in memory.
-pub(crate) async fn house() -> World {
-    let log = Arc::new(MemoryLog::default());
-    let mut world = World::new(log, Facts::invented("l"), Facts::invented("0x"));
-    world.found().await;
-    world.furnish().await;
-    world
+/// A log with keys, wallets, accounts and placeholder addresses. It is built once, because dozens of histories start from it.
+pub(crate) fn base_ledger() -> TestLedger {
+    static BASE: LazyLock<TestLedger> =
+        LazyLock::new(|| scenario::unfunded_with(&["l", "0x"].map(placeholder_keys)));
+    BASE.clone()
 }
 
-/// The house after these choices. Refused ones change nothing.
-pub(crate) async fn history(choices: &[(u8, u8)]) -> World {
-    let mut world = house().await;
+/// The log after these choices. Refused ones change nothing.
+pub(crate) fn history(choices: &[(u8, u8)]) -> TestLedger {
+    let mut ledger = base_ledger();
     for (what, which) in choices {
-        let refused = try_choice(&mut world, what % 30, which % 6).await;
+        let refused = try_choice(&mut ledger, what % 30, which % 6);
         // Most choices are refused, because they come at the wrong time.
         drop(refused);
     }
-    world
+    ledger
 }
 
 /// `n` is the number of a deposit, a transfer or something else that the choice is about.
-async fn try_choice(world: &mut World, what: u8, n: u8) -> Result<(), Refusal> {
-    let side = if n.is_multiple_of(2) { LTC } else { ETH };
+fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
+    let ids = if n.is_multiple_of(2) { LTC } else { ETH };
     match what {
-        0 => world.see(side, n, 500_000 + u128::from(n)).await,
-        1 => world.credit(side, n).await,
-        2 => reorganise(world, side, n).await,
+        0 => ledger.see_deposit(ids, n, 500_000 + u128::from(n)),
+        1 => ledger.credit_deposit(ids, n),
+        2 => reorganise(ledger, ids, n),
         3 | 4 => {
             // The policy forbids every third fee cap.
             let cap = if n % 3 == 2 { 10_u128.pow(18) } else { 1_000 };
-            let intent = world.intent(side, n, 40_000 * (1 + u128::from(n)), cap);
-            world.request(intent, n).await
+            let intent = ledger.intent(ids, n, 40_000 * (1 + u128::from(n)), cap);
+            ledger.request_withdrawal(intent, n)
         }
-        5 => world.answer(question(n), 0, Answer::Approve).await,
-        6 | 7 => world.answer(question(n), 1, Answer::Approve).await,
+        5 => ledger.cast_vote(transfer_proposal(n), ANN, Answer::Approve),
+        6 | 7 => ledger.cast_vote(transfer_proposal(n), BEN, Answer::Approve),
         8 => {
-            world.answer(question(n), 2, Answer::Decline).await?;
-            world.answer(question(n), 0, Answer::Decline).await
+            ledger.cast_vote(transfer_proposal(n), CAT, Answer::Decline)?;
+            ledger.cast_vote(transfer_proposal(n), ANN, Answer::Decline)
         }
-        9 => world.act(Command::CancelProposal { proposal: question(n), person: MAKER }).await,
+        9 => ledger
+            .execute(Command::CancelProposal { proposal: transfer_proposal(n), person: MAKER }),
         10 => {
-            world.wait(2_000);
-            world.act(Command::ExpireProposal { proposal: question(n) }).await
+            ledger.wait(2_000);
+            ledger.execute(Command::ExpireProposal { proposal: transfer_proposal(n) })
         }
-        11 | 12 => world.authorise(n, 1, Bytes(vec![n; 8]), 900).await,
-        13 => world.authorise(n, 2, Bytes(vec![n; 9]), 950).await,
-        14 => world.refuse(n, 1, 1).await,
-        15 => {
-            let transaction = format!("{n:064x}");
-            let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![n; 7]), transaction };
-            world.act(Command::RecordSigned { transfer: transfer(n), signed }).await
-        }
-        16 => world.act(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }).await,
-        17 => {
-            world
-                .confirm(
-                    n,
-                    40_000 * (1 + u128::from(n)),
-                    700,
-                    if n.is_multiple_of(2) { 300 } else { 0 },
-                )
-                .await
-        }
+        11 | 12 => ledger.authorize_attempt(n, 1, Bytes(vec![n; 8]), 900),
+        13 => ledger.authorize_attempt(n, 2, Bytes(vec![n; 9]), 950),
+        14 => ledger.refuse_attempt(n),
+        15 => ledger.record_signed(n, Bytes(vec![n; 7]), format!("{n:064x}")),
+        16 => ledger.execute(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }),
+        17 => ledger.confirm_transfer(
+            n,
+            40_000 * (1 + u128::from(n)),
+            700,
+            if n.is_multiple_of(2) { 300 } else { 0 },
+        ),
         18 => {
             let reason = "no signer answers".to_owned();
-            world.fail(n, reason).await
+            ledger.fail_transfer(n, reason)
         }
-        19 => signers(world, n).await,
-        20 => policy(world, n).await,
-        21 => rarer(world, side, n).await,
-        22 => officer(world, side, n).await,
+        19 => signers(ledger, n),
+        20 => policy(ledger, n),
+        21 => rarer(ledger, ids, n),
+        22 => officer(ledger, ids, n),
         // Often enough that some transfers reach their end.
-        _ => advance(world, side, n).await,
+        _ => advance(ledger, ids, n),
     }
 }
 
 /// The next regular step of deposit and transfer `n`.
-async fn advance(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
+fn advance(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     let amount = 40_000 * (1 + u128::from(n));
     let state =
-        world.state.transfers.get(&transfer(n)).map_or("unknown", |transfer| transfer.name());
+        ledger.state.transfers.get(&transfer(n)).map_or("unknown", |transfer| transfer.name());
     match state {
-        "unknown" if !world.state.deposits.contains_key(&World::deposit_id(side, n)) => {
-            world.see(side, n, 500_000).await?;
-            world.credit(side, n).await
+        "unknown" if !ledger.state.deposits.contains_key(&ids.deposit(n)) => {
+            ledger.see_deposit(ids, n, 500_000)?;
+            ledger.credit_deposit(ids, n)
         }
         "unknown" => {
-            let intent = world.intent(side, n, amount, 1_000);
-            world.request(intent, n).await
+            let intent = ledger.intent(ids, n, amount, 1_000);
+            ledger.request_withdrawal(intent, n)
         }
         "awaiting-approval" => {
-            world.answer(question(n), 0, Answer::Approve).await?;
-            world.answer(question(n), 1, Answer::Approve).await
+            ledger.cast_vote(transfer_proposal(n), ANN, Answer::Approve)?;
+            ledger.cast_vote(transfer_proposal(n), BEN, Answer::Approve)
         }
-        "approved" => world.authorise(n, 1, Bytes(vec![n; 8]), 900).await,
-        "signing" => {
-            let signed =
-                AttemptSigned { attempt: 1, raw: Bytes(vec![n]), transaction: format!("{n:064x}") };
-            world.act(Command::RecordSigned { transfer: transfer(n), signed }).await
-        }
-        "signed" => world.act(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }).await,
+        "approved" => ledger.authorize_attempt(n, 1, Bytes(vec![n; 8]), 900),
+        "signing" => ledger.record_signed(n, Bytes(vec![n]), format!("{n:064x}")),
+        "signed" => ledger.execute(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }),
         "confirmed" if n < 3 => {
-            world.act(Command::ReorganiseTransfer { transfer: transfer(n) }).await
+            ledger.execute(Command::ReorganiseTransfer { transfer: transfer(n) })
         }
-        "confirmed" => world.act(Command::SettleTransfer { transfer: transfer(n) }).await,
-        _ => world.confirm(n, amount, 700, if side == LTC { 300 } else { 0 }).await,
+        "confirmed" => ledger.execute(Command::SettleTransfer { transfer: transfer(n) }),
+        _ => ledger.confirm_transfer(n, amount, 700, if ids == LTC { 300 } else { 0 }),
     }
 }
 
-async fn reorganise(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
-    let deposit = World::deposit_id(side, n);
-    world.act(Command::ReorganiseDeposit { deposit }).await
+fn reorganise(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
+    let deposit = ids.deposit(n);
+    ledger.execute(Command::ReorganiseDeposit { deposit })
 }
 
-async fn signers(world: &mut World, n: u8) -> Result<(), Refusal> {
+fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {
     let id = signer(1 + n % 4);
     let reason = "connection refused".to_owned();
-    world.act(world.reach(id)).await?;
-    world.act(Command::LoseSigner { signer: id, reason }).await
+    ledger.execute(reach_signer(LOG, id, ledger.now))?;
+    ledger.execute(Command::LoseSigner { signer: id, reason })
 }
 
-async fn policy(world: &mut World, n: u8) -> Result<(), Refusal> {
+fn policy(ledger: &mut TestLedger, n: u8) -> Outcome {
     let proposal = ProposalId(Uuid::from_u128(0x700 + u128::from(n)));
-    let version = world.state.charter.in_force()?.policy.version + 1;
-    let subject = Subject::PolicyChange(world.policy(version));
-    let expires_at = world.now().plus_seconds(600);
-    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await?;
-    for approver in 0..2 {
-        world.answer(proposal, approver, Answer::Approve).await?;
-    }
-    world.act(Command::EnactPolicy { proposal }).await
+    ledger.try_pass(proposal, Subject::PolicyChange(ledger.next_policy()))?;
+    ledger.execute(Command::EnactPolicy { proposal })
 }
 
-async fn rarer(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
+fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     match n {
         0 => {
-            let address = format!("lmore{}", world.state.head.position.get()).parse().unwrap();
-            let path = next_path(&world.state, LTC.wallet(), Branch::Deposit)?;
-            world.derive(LTC, path.branch, path.index, address).await
+            let address = format!("lmore{}", ledger.state.head.position.get()).parse().unwrap();
+            let path = next_path(&ledger.state, LTC.wallet(), Branch::Deposit)?;
+            ledger.derive_address(LTC, path.branch, path.index, address)
         }
         1..=3 => {
             let reason = "it reverted".to_owned();
@@ -167,36 +153,35 @@ async fn rarer(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
             let fee = strongroom_domain::Amount::new(500);
             let transfer = transfer(n);
             let attempt = 1;
-            world.act(Command::FailTransferOnChain { transfer, attempt, block, fee, reason }).await
+            ledger.execute(Command::FailTransferOnChain { transfer, attempt, block, fee, reason })
         }
         _ => {
             let reason = "it cheated".to_owned();
             let culprit = Some(signer(1));
             let quarantined = Quarantined { reason, culprit };
-            world.act(Command::QuarantineKey { key: side.key(), quarantined }).await
+            ledger.execute(Command::QuarantineKey { key: ids.key(), quarantined })
         }
     }
 }
 
 /// An officer stops one payment, or all payments until a quorum allows them again.
-async fn officer(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
+fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     let reason = "a report of theft".to_owned();
     if n < 3 {
-        let stopped = Stopped { person: OFFICER, reason };
-        return world.act(Command::StopTransfer { transfer: transfer(n), stopped }).await;
+        let stopped = Stopped { person: SECURITY_OFFICER, reason };
+        return ledger.execute(Command::StopTransfer { transfer: transfer(n), stopped });
     }
-    let number = u128::from(world.state.head.position.get());
+    let number = u128::from(ledger.state.head.position.get());
     let freeze = FreezeId(Uuid::from_u128(number));
-    let scope = FreezeScope::Wallet(side.wallet());
-    world.act(Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason })).await?;
+    let scope = FreezeScope::Wallet(ids.wallet());
+    ledger.execute(Command::Freeze(freeze::Set {
+        freeze,
+        scope,
+        person: SECURITY_OFFICER,
+        reason,
+    }))?;
     let proposal = ProposalId(Uuid::from_u128(0x9_0000 + number));
-    let subject = Unfreeze { freezes: [freeze].into() }.into();
-    let expires_at = world.now().plus_seconds(600);
-    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await?;
-    for approver in 0..2 {
-        world.answer(proposal, approver, Answer::Approve).await?;
-    }
-    Ok(())
+    ledger.try_pass(proposal, Unfreeze { freezes: [freeze].into() }.into())
 }
 
 /// Events that these histories don't have: about stuck payments, sweeps, cosigners, compliance and supervisors.
@@ -222,8 +207,8 @@ const ONLY_ELSEWHERE: [&str; 17] = [
 ];
 
 /// Shows that the random histories are not empty.
-#[tokio::test]
-async fn histories_hold_all_transfer_account_and_deposit_events() {
+#[test]
+fn histories_hold_all_transfer_account_and_deposit_events() {
     let mut seen = BTreeSet::new();
     let mut number = 1_u32;
     let mut next = || {
@@ -233,9 +218,8 @@ async fn histories_hold_all_transfer_account_and_deposit_events() {
     };
     for _ in 0..24 {
         let choices: Vec<_> = (0..160).map(|_| (next(), next())).collect();
-        let world = history(&choices).await;
-        let records = world.log.read_from(Position::FIRST, 1000).await.unwrap();
-        let events = records.iter().flat_map(|record| read(record).events);
+        let ledger = history(&choices);
+        let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
         seen.extend(events.map(|(_, event)| event.kind()));
     }
     let kinds = [TransferEvent::KINDS, AccountEvent::KINDS, DepositEvent::KINDS].concat();

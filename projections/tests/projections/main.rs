@@ -1,4 +1,4 @@
-//! Tests of the read model with logs that `domain` and `store` created. `world` is the institution that writes them,
+//! Tests of the read model with logs that `domain` and `store` created. The scenario is in `chains/testkit`.
 //! `questions` has a small history with known results, and `histories` has random ones.
 #![expect(
     clippy::unwrap_used,
@@ -14,4 +14,3 @@ mod histories;
 mod programs;
 mod questions;
 mod statements;
-mod world;

@@ -1,31 +1,22 @@
 //! The programs that signers run, and the list that a quorum admits.
 
-use crate::{
-    questions::{read_model, request, row},
-    world::{MAKER, question, signer},
-};
+use crate::questions::{four_transfers, read_model, row};
 use serde_json::json;
-use strongroom_domain::{
-    Command, Digest, charter::PeopleChange, proposal::Subject, signer::Running, statement::Answer,
-};
+use strongroom_chains_testkit::{Steps as _, ids::signer};
+use strongroom_domain::{Digest, charter::PeopleChange, proposal::Subject, signer::Running};
 use strongroom_projections::SIGNERS;
 
 #[tokio::test]
 async fn a_signers_program_has_the_name_that_the_quorum_gave() {
-    let (mut world, ..) = request().await;
+    let mut ledger = four_transfers();
     let release = Digest::of(b"the release");
-    world.report_program(1, Running { program: release, hsm: None }, None).await;
-    world.report_program(2, Running { program: Digest::of(b"another"), hsm: None }, None).await;
+    ledger.report_build(1, Running { program: release, hsm: None }, None);
+    ledger.report_build(2, Running { program: Digest::of(b"another"), hsm: None }, None);
     let programs = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
     let subject = Subject::People(PeopleChange::ChangePrograms { programs });
-    let proposal = question(199);
-    let expires_at = world.now().plus_seconds(600);
-    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await.unwrap();
-    for approver in 0..2 {
-        world.answer(proposal, approver, Answer::Approve).await.unwrap();
-    }
+    ledger.pass_proposal(subject);
 
-    let (projections, _directory) = read_model(&world).await;
+    let (projections, _directory) = read_model(&ledger).await;
     let shown = |number| {
         let signer = row(&projections, &SIGNERS, signer(number));
         json!([signer.get("program_name"), signer.get("admitted")])

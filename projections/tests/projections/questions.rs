@@ -1,76 +1,81 @@
 //! Queries on one small history.
 
-use crate::{
-    histories::house,
-    world::{APPROVERS, CLIENT, ETH, LTC, MAKER, OFFICER, World, question, read, signer, transfer},
-};
+use crate::histories::base_ledger;
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fmt::Display};
+use std::{collections::BTreeSet, fmt::Display, sync::Arc};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, LTC, SECURITY_OFFICER, signer, transfer, transfer_proposal},
+};
 use strongroom_domain::{
-    Bytes, ClientId, Command, Date, Digest, Position, ProposalId,
+    Bytes, ClientId, Command, Date, Digest, ProposalId,
     proposal::ProveReserves,
     reserves::{Committed, Tree},
     statement::Answer,
-    transfer::AttemptSigned,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    ledger::standing_policy,
+    names::{ANN, BEN, CAT, CLIENT, MAKER},
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
     Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS,
     RESERVES, Report, Row, SIGNERS, TRANSFERS, WALLETS,
 };
+use strongroom_store_testkit::{MemoryLog, append_missing};
 
 /// Transfer 1 is final, 2 waits for answers, 3 was refused by the policy, and 4 failed.
-async fn four_transfers() -> World {
-    let mut world = house().await;
-    for (side, n) in [(LTC, 1), (ETH, 2), (LTC, 3)] {
-        world.see(side, n, 500_000).await.unwrap();
-        world.credit(side, n).await.unwrap();
+pub(crate) fn four_transfers() -> TestLedger {
+    let mut ledger = base_ledger();
+    for (ids, n) in [(LTC, 1), (ETH, 2), (LTC, 3)] {
+        ledger.receive(ids, n, 500_000);
     }
-    world.see(ETH, 9, 1).await.unwrap();
-    let intent = world.intent(LTC, 1, 100_000, 1_000);
-    world.request(intent, 1).await.unwrap();
-    world.answer(question(1), 0, Answer::Approve).await.unwrap();
-    world.answer(question(1), 1, Answer::Approve).await.unwrap();
-    world.authorise(1, 1, Bytes(vec![1]), 900).await.unwrap();
-    world.refuse(1, 1, 1).await.unwrap();
-    let transaction = "ab".repeat(32);
-    let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![7]), transaction };
-    world.act(Command::RecordSigned { transfer: transfer(1), signed }).await.unwrap();
-    world.act(Command::RecordBroadcast { transfer: transfer(1), attempt: 1 }).await.unwrap();
-    world.confirm(1, 100_000, 700, 399_300).await.unwrap();
-    let intent = world.intent(ETH, 2, 7, 3);
-    world.request(intent, 2).await.unwrap();
-    world.answer(question(2), 2, Answer::Decline).await.unwrap();
-    let mut intent = world.intent(LTC, 3, 7, 3);
+    ledger.see_deposit(ETH, 9, 1).unwrap();
+    let intent = ledger.intent(LTC, 1, 100_000, 1_000);
+    ledger.request_withdrawal(intent, 1).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.authorize_attempt(1, 1, Bytes(vec![1]), 900).unwrap();
+    ledger.refuse_attempt(1).unwrap();
+    ledger.record_signed(1, Bytes(vec![7]), "ab".repeat(32)).unwrap();
+    ledger.run(Command::RecordBroadcast { transfer: transfer(1), attempt: 1 });
+    ledger.confirm_transfer(1, 100_000, 700, 399_300).unwrap();
+    let intent = ledger.intent(ETH, 2, 7, 3);
+    ledger.request_withdrawal(intent, 2).unwrap();
+    ledger.cast_vote(transfer_proposal(2), CAT, Answer::Decline).unwrap();
+    let mut intent = ledger.intent(LTC, 3, 7, 3);
     intent.destination = "lstranger".parse().unwrap();
-    world.request(intent, 3).await.unwrap();
-    let intent = world.intent(LTC, 4, 9, 1);
-    world.request(intent, 4).await.unwrap();
-    world.answer(question(4), 0, Answer::Approve).await.unwrap();
-    world.answer(question(4), 2, Answer::Approve).await.unwrap();
+    ledger.request_withdrawal(intent, 3).unwrap();
+    let intent = ledger.intent(LTC, 4, 9, 1);
+    ledger.request_withdrawal(intent, 4).unwrap();
+    ledger.approve(transfer_proposal(4), &[ANN, CAT]);
     let reason = "no signer answers".to_owned();
-    world
-        .act(Command::FailTransfer { transfer: transfer(4), reason, abstentions: Vec::new() })
-        .await
-        .unwrap();
-    world
+    ledger.run(Command::FailTransfer { transfer: transfer(4), reason, abstentions: Vec::new() });
+    ledger
 }
 
-/// The world of [`four_transfers`], and a read model of its log with its directory.
-pub(crate) async fn request() -> (World, Projections, tempfile::TempDir) {
-    let world = four_transfers().await;
-    let (projections, directory) = read_model(&world).await;
-    (world, projections, directory)
+/// The ledger of [`four_transfers`], and a read model of its log with its directory.
+pub(crate) async fn request() -> (TestLedger, Projections, tempfile::TempDir) {
+    let ledger = four_transfers();
+    let (projections, directory) = read_model(&ledger).await;
+    (ledger, projections, directory)
 }
 
-pub(crate) async fn read_model(world: &World) -> (Projections, tempfile::TempDir) {
+/// A store with the ledger's entries so far.
+pub(crate) async fn memory_log(ledger: &TestLedger) -> Arc<MemoryLog> {
+    let log = MemoryLog::default();
+    append_missing(&log, &ledger.entries).await;
+    Arc::new(log)
+}
+
+pub(crate) async fn read_model(ledger: &TestLedger) -> (Projections, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let projections = Projections::open(directory.path().join("read.db")).unwrap();
     let run = projections.clone();
-    let log = world.reader();
+    let log = memory_log(ledger).await;
     let running = tokio::spawn(async move { run.run(log).await });
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
-    projections.wait_for(world.state.head.position.get(), deadline).await.unwrap();
+    projections.wait_for(ledger.state.head.position.get(), deadline).await.unwrap();
     running.abort();
     (projections, directory)
 }
@@ -89,18 +94,18 @@ pub(crate) fn row(projections: &Projections, report: &'static Report, key: impl 
 
 #[tokio::test]
 async fn a_transfer_has_its_attempts_refusals_and_entries() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let paid = row(&projections, &TRANSFERS, transfer(1));
     assert_eq!((paid.text("state"), paid.get("maker")), ("confirmed", &json!(MAKER)));
     let verdicts = paid.get("decision")["verdicts"].as_array().unwrap();
     assert!(verdicts.iter().all(|verdict| verdict["passed"] == true));
     assert_eq!((paid.text("paid"), paid.text("fee")), ("100000", "700"));
     assert_eq!((paid.get("block_height"), paid.text("txid")), (&json!(1), &*"ab".repeat(32)));
-    let proposal = row(&projections, &PROPOSALS, question(1));
+    let proposal = row(&projections, &PROPOSALS, transfer_proposal(1));
     assert_eq!(proposal.text("state"), "fulfilled");
     let answers = proposal.get("answers").as_array().unwrap();
     let who: Vec<_> = answers.iter().map(|answer| answer["approver"].clone()).collect();
-    assert_eq!(who, [json!(APPROVERS[0]), json!(APPROVERS[1])]);
+    assert_eq!(who, [json!(ANN), json!(BEN)]);
     let rows_of_transfer =
         |report| rows(&projections, report, Filter::equals("transaction", transfer(1)));
     let attempts = rows_of_transfer(&ATTEMPTS);
@@ -113,7 +118,7 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     assert_eq!(entries[0].text("kind"), "transfer.requested");
     assert_eq!(entries[0].text("command"), "request-transfer");
     assert_eq!(entries[0].position(), paid.position());
-    assert!(entries.last().unwrap().position() <= world.state.head.position.get());
+    assert!(entries.last().unwrap().position() <= ledger.state.head.position.get());
 }
 
 #[tokio::test]
@@ -170,7 +175,7 @@ async fn balances_are_the_sums_of_the_entries() {
 
 #[tokio::test]
 async fn an_open_proposal_says_who_must_approve() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let open = rows(&projections, &PROPOSALS, Filter::equals("state", "open"));
     assert_eq!(open.len(), 1);
     assert_eq!(open[0].text("kind"), "transfer");
@@ -178,18 +183,18 @@ async fn an_open_proposal_says_who_must_approve() {
     assert_eq!((proposed, open[0].get("maker")), (&json!(transfer(2)), &json!(MAKER)));
     assert_eq!(open[0].get("approvals_needed"), &json!(2));
     assert_eq!(open[0].get("answers")[0]["answer"], "decline");
-    let opened = world.state.opened_at.get(&question(2)).unwrap();
+    let opened = ledger.state.opened_at.get(&transfer_proposal(2)).unwrap();
     assert_eq!(
         (open[0].position(), open[0].get("leaf")),
         (opened.position.get(), &json!(opened.leaf))
     );
-    let failed = row(&projections, &PROPOSALS, question(4));
+    let failed = row(&projections, &PROPOSALS, transfer_proposal(4));
     assert_eq!(failed.text("reason"), "no signer answers");
 }
 
 #[tokio::test]
 async fn keys_signers_addresses_and_deposits_are_listed() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let all_rows = |report| rows(&projections, report, Filter::default());
     let keys = all_rows(&KEYS);
     assert_eq!(keys.len(), 2);
@@ -209,33 +214,26 @@ async fn keys_signers_addresses_and_deposits_are_listed() {
     let seen = rows(&projections, &DEPOSITS, Filter::equals("state", "confirming"));
     assert_eq!((seen.len(), seen[0].text("asset")), (1, "ethereum-dev/eth"));
     assert_eq!(all_rows(&CHARTER)[0].position(), 1);
-    assert_eq!(all_rows(&POLICIES)[0].get("policy"), &json!(world.policy(1)));
+    assert_eq!(all_rows(&POLICIES)[0].get("policy"), &json!(standing_policy(&ledger)));
 }
 
 /// A quorum opens a proof of reserves.
-pub(crate) async fn open_epoch(world: &mut World) -> ProposalId {
-    let proposal = ProposalId(uuid::Uuid::from_u128(0xb000));
-    let subject = ProveReserves {}.into();
-    let expires_at = world.now().plus_seconds(600);
-    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await.unwrap();
-    for approver in 0..2 {
-        world.answer(proposal, approver, Answer::Approve).await.unwrap();
-    }
-    proposal
+pub(crate) fn open_epoch(ledger: &mut TestLedger) -> ProposalId {
+    ledger.pass_proposal(ProveReserves {}.into())
 }
 
 #[tokio::test]
 async fn a_sealed_proof_of_reserves_has_its_totals() {
-    let mut world = four_transfers().await;
-    let proposal = open_epoch(&mut world).await;
-    let open = world.state.reserves.open().unwrap();
+    let mut ledger = four_transfers();
+    let proposal = open_epoch(&mut ledger);
+    let open = ledger.state.reserves.open().unwrap();
     let tree = Tree { depth: 1, root: Digest([7; 32]) };
     let trees = open.owed.keys().map(|asset| (*asset, tree)).collect();
     let unproven = open.unproven();
-    world.act(Command::CommitReserves(Committed { epoch: 1, trees })).await.unwrap();
-    let seal = Command::SealReserves { epoch: 1, unproven, hidden: None, person: OFFICER };
-    world.act(seal).await.unwrap();
-    let (projections, _directory) = read_model(&world).await;
+    ledger.run(Command::CommitReserves(Committed { epoch: 1, trees }));
+    let seal = Command::SealReserves { epoch: 1, unproven, hidden: None, person: SECURITY_OFFICER };
+    ledger.run(seal);
+    let (projections, _directory) = read_model(&ledger).await;
     let sealed = row(&projections, &RESERVES, 1);
     assert_eq!((sealed.text("state"), sealed.get("proposal")), ("sealed", &json!(proposal)));
     let total = json!({ "owed": "500000", "held": "0", "unproven": "500000" });
@@ -260,10 +258,9 @@ async fn a_list_can_be_of_some_clients_only() {
 
 #[tokio::test]
 async fn lists_are_paged_both_ways_without_holes() {
-    let (world, projections, _directory) = request().await;
-    let records = world.log.read_from(Position::FIRST, 1000).await.unwrap();
+    let (ledger, projections, _directory) = request().await;
     let mut events = Vec::new();
-    for recorded in records.iter().map(read) {
+    for recorded in &ledger.history {
         let position = recorded.head.position.get();
         events.extend(recorded.each().map(|happened| (position, json!(happened.number))));
     }
@@ -347,7 +344,7 @@ async fn things_are_found_by_ids_addresses_and_transactions() {
 
 #[tokio::test]
 async fn lists_are_narrowed_by_a_search_or_by_days() {
-    let (world, projections, _directory) = request().await;
+    let (ledger, projections, _directory) = request().await;
     let count = |report, filter| rows(&projections, report, filter).len();
     let search = |text: &str| Filter { search: vec![text.to_owned()], ..Filter::default() };
     assert_eq!(count(&TRANSFERS, search("lstranger")), 1);
@@ -356,8 +353,8 @@ async fn lists_are_narrowed_by_a_search_or_by_days() {
     let of_client = search(&CLIENT.to_string());
     assert_eq!(count(&DEPOSITS, of_client.clone()), 4);
     assert_eq!(count(&DEPOSITS, of_client.of_clients(Some(BTreeSet::new()))), 0);
-    let today = Some(Date::of(world.now()));
-    let tomorrow = Some(Date::of(world.now().plus_seconds(86_400)));
+    let today = Some(Date::of(ledger.now));
+    let tomorrow = Some(Date::of(ledger.now.plus_seconds(86_400)));
     assert_eq!(count(&TRANSFERS, Filter { until: today, ..Filter::default() }), 4);
     assert_eq!(count(&TRANSFERS, Filter { since: tomorrow, ..Filter::default() }), 0);
 }

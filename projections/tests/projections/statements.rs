@@ -1,26 +1,28 @@
 //! Postings, statements and bookings in the reports.
 
 use crate::{
-    histories::house,
+    histories::base_ledger,
     questions::{read_model, row, rows},
-    world::{CLIENT, LTC, ORDER, World, question, signer, transfer},
 };
 use serde_json::{Value, json};
-use strongroom_domain::{
-    Amount, Bytes, Command,
-    statement::Answer,
-    transfer::{AttemptAuthorised, AttemptSigned},
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{LTC, ORDER, signer, transfer, transfer_proposal},
+};
+use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorised};
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{ANN, BEN, CLIENT},
 };
 use strongroom_projections::{
     ATTEMPTS, Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
 };
 
-/// The house after a deposit of 500,000 to its account in LTC.
-async fn funded() -> World {
-    let mut world = house().await;
-    world.see(LTC, 1, 500_000).await.unwrap();
-    world.credit(LTC, 1).await.unwrap();
-    world
+/// The log after a deposit of 500,000 to its account in LTC.
+fn funded() -> TestLedger {
+    let mut ledger = base_ledger();
+    ledger.receive(LTC, 1, 500_000);
+    ledger
 }
 
 fn postings(projections: &Projections) -> Vec<Row> {
@@ -33,20 +35,17 @@ fn figures(posting: &Row) -> [&str; 6] {
 
 #[tokio::test]
 async fn a_payout_and_its_reversal_have_the_orders_reference() {
-    let mut world = funded().await;
+    let mut ledger = funded();
     let id = transfer(ORDER);
-    let intent = world.intent(LTC, ORDER, 100_000, 1_000);
-    world.request(intent, ORDER).await.unwrap();
-    for approver in 0..2 {
-        world.answer(question(ORDER), approver, Answer::Approve).await.unwrap();
-    }
-    world.authorise(ORDER, 1, Bytes(vec![1]), 900).await.unwrap();
-    let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![7]), transaction: "ab".repeat(32) };
-    world.act(Command::RecordSigned { transfer: id, signed }).await.unwrap();
-    world.act(Command::RecordBroadcast { transfer: id, attempt: 1 }).await.unwrap();
-    world.confirm(ORDER, 100_000, 700, 399_300).await.unwrap();
-    world.act(Command::ReorganiseTransfer { transfer: id }).await.unwrap();
-    let (projections, _directory) = read_model(&world).await;
+    let intent = ledger.intent(LTC, ORDER, 100_000, 1_000);
+    ledger.request_withdrawal(intent, ORDER).unwrap();
+    ledger.approve(transfer_proposal(ORDER), &[ANN, BEN]);
+    ledger.authorize_attempt(ORDER, 1, Bytes(vec![1]), 900).unwrap();
+    ledger.record_signed(ORDER, Bytes(vec![7]), "ab".repeat(32)).unwrap();
+    ledger.run(Command::RecordBroadcast { transfer: id, attempt: 1 });
+    ledger.confirm_transfer(ORDER, 100_000, 700, 399_300).unwrap();
+    ledger.run(Command::ReorganiseTransfer { transfer: id });
+    let (projections, _directory) = read_model(&ledger).await;
     let lines = postings(&projections);
     assert_eq!(figures(&lines[1]), ["payment", "0", "100000", "700", "399300", "0"]);
     assert_eq!(figures(&lines[2]), ["reversal", "100700", "0", "0", "500000", "0"]);
@@ -58,8 +57,8 @@ async fn a_payout_and_its_reversal_have_the_orders_reference() {
 }
 
 /// Forms a batch with the UTXO of the first deposit.
-fn batch(world: &World, id: u8, members: &[u8]) -> Command {
-    let coins = world.state.wallets[&LTC.wallet()].holding().unwrap().funds.coins().unwrap();
+fn batch(ledger: &TestLedger, id: u8, members: &[u8]) -> Command {
+    let coins = ledger.state.wallets[&LTC.wallet()].holding().unwrap().funds.coins().unwrap();
     let utxos = coins.free.keys().cloned().collect();
     let signers = vec![signer(1), signer(2)];
     let fee = Amount::new(900);
@@ -71,21 +70,18 @@ fn batch(world: &World, id: u8, members: &[u8]) -> Command {
 
 #[tokio::test]
 async fn each_member_of_a_batch_has_its_own_posting() {
-    let mut world = funded().await;
+    let mut ledger = funded();
     for n in 0..4 {
-        world.request(world.intent(LTC, n, 50_000, 1_000), n).await.unwrap();
-        for approver in 0..2 {
-            world.answer(question(n), approver, Answer::Approve).await.unwrap();
-        }
+        ledger.request_withdrawal(ledger.intent(LTC, n, 50_000, 1_000), n).unwrap();
+        ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     }
-    world.act(batch(&world, 20, &[0, 1])).await.unwrap();
-    world.fail(20, "nobody signs".to_owned()).await.unwrap();
-    world.act(batch(&world, 21, &[2, 3])).await.unwrap();
-    let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![7]), transaction: "ab".repeat(32) };
-    world.act(Command::RecordSigned { transfer: transfer(21), signed }).await.unwrap();
-    world.confirm(21, 100_000, 900, 399_100).await.unwrap();
-    world.authorise(1, 1, Bytes(vec![2]), 500).await.unwrap();
-    let (projections, _directory) = read_model(&world).await;
+    ledger.run(batch(&ledger, 20, &[0, 1]));
+    ledger.fail_transfer(20, "nobody signs".to_owned()).unwrap();
+    ledger.run(batch(&ledger, 21, &[2, 3]));
+    ledger.record_signed(21, Bytes(vec![7]), "ab".repeat(32)).unwrap();
+    ledger.confirm_transfer(21, 100_000, 900, 399_100).unwrap();
+    ledger.authorize_attempt(1, 1, Bytes(vec![2]), 500).unwrap();
+    let (projections, _directory) = read_model(&ledger).await;
     let lines = postings(&projections);
     assert_eq!(figures(&lines[1]), ["payment", "0", "50000", "450", "449550", "0"]);
     assert_eq!(figures(&lines[2]), ["payment", "0", "50000", "450", "399100", "0"]);
@@ -98,14 +94,13 @@ async fn each_member_of_a_batch_has_its_own_posting() {
 
 #[tokio::test]
 async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
-    let mut world = funded().await;
-    let other = world.open_for_another_client(1).await;
-    world.book("trades", &[(LTC.account(), 400_000)], &[(other, 400_000)]).await;
-    world.act(Command::ReorganiseDeposit { deposit: World::deposit_id(LTC, 1) }).await.unwrap();
-    world.book("refund", &[(other, 150_000)], &[(LTC.account(), 150_000)]).await;
-    world.see(LTC, 3, 300_000).await.unwrap();
-    world.credit(LTC, 3).await.unwrap();
-    let (projections, _directory) = read_model(&world).await;
+    let mut ledger = funded();
+    let other = ledger.open_for_another_client(1);
+    ledger.book_transfer("trades", &[(LTC.account(), 400_000)], &[(other, 400_000)]);
+    ledger.run(Command::ReorganiseDeposit { deposit: LTC.deposit(1) });
+    ledger.book_transfer("refund", &[(other, 150_000)], &[(LTC.account(), 150_000)]);
+    ledger.receive(LTC, 3, 300_000);
+    let (projections, _directory) = read_model(&ledger).await;
     let expected = [
         ["deposit", "500000", "0", "0", "500000", "0"],
         ["booking", "0", "400000", "0", "100000", "0"],
@@ -121,10 +116,10 @@ async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
 
 #[tokio::test]
 async fn a_client_sees_only_their_own_part_of_a_booking() {
-    let mut world = funded().await;
-    let other = world.open_for_another_client(1).await;
-    let proposal = world.book("trades", &[(LTC.account(), 7)], &[(other, 7)]).await;
-    let (projections, _directory) = read_model(&world).await;
+    let mut ledger = funded();
+    let other = ledger.open_for_another_client(1);
+    let proposal = ledger.book_transfer("trades", &[(LTC.account(), 7)], &[(other, 7)]);
+    let (projections, _directory) = read_model(&ledger).await;
     let booking = Filter::equals("proposal", proposal);
     assert_eq!(rows(&projections, &POSTINGS, booking.clone()).len(), 2);
     let own = booking.of_clients(Some([CLIENT].into()));
@@ -136,14 +131,14 @@ async fn a_client_sees_only_their_own_part_of_a_booking() {
 
 #[tokio::test]
 async fn a_large_booking_has_its_sums_instead_of_its_accounts() {
-    let mut world = funded().await;
+    let mut ledger = funded();
     let mut payees = Vec::new();
     for number in 1..=10 {
-        payees.push((world.open_for_another_client(number).await, 5));
+        payees.push((ledger.open_for_another_client(number), 5));
     }
-    let small = world.book("small", &[(LTC.account(), 45)], &payees[1..]).await;
-    let large = world.book("large", &[(LTC.account(), 50)], &payees).await;
-    let (projections, _directory) = read_model(&world).await;
+    let small = ledger.book_transfer("small", &[(LTC.account(), 45)], &payees[1..]);
+    let large = ledger.book_transfer("large", &[(LTC.account(), 50)], &payees);
+    let (projections, _directory) = read_model(&ledger).await;
     let listed = row(&projections, &PROPOSALS, small);
     assert_eq!(listed.get("subject")["book"]["to"].as_object().unwrap().len(), 9);
     let summed = row(&projections, &PROPOSALS, large);
@@ -156,13 +151,13 @@ async fn a_large_booking_has_its_sums_instead_of_its_accounts() {
 
 /// The account has 500,000 after 22 November, and books away 1, 2 and 4 on each of the next three days.
 async fn four_days() -> (Projections, tempfile::TempDir) {
-    let mut world = funded().await;
-    let other = world.open_for_another_client(1).await;
+    let mut ledger = funded();
+    let other = ledger.open_for_another_client(1);
     for amount in [1, 2, 4] {
-        world.wait(86_400);
-        world.book("fees", &[(LTC.account(), amount)], &[(other, amount)]).await;
+        ledger.wait(86_400);
+        ledger.book_transfer("fees", &[(LTC.account(), amount)], &[(other, amount)]);
     }
-    read_model(&world).await
+    read_model(&ledger).await
 }
 
 /// An empty text stands for no day.

@@ -1,37 +1,38 @@
 //! The audited balances are computed from journal entries and compared with the state.
 
-use crate::world::{ETH, LTC, Side, World, question};
+use strongroom_chains_testkit::ids::{ETH, LTC, TestWallet, transfer_proposal};
 use strongroom_domain::{
     Amount, Digest, Event, Head, Position, RecordedEvent, State, Stream, Timestamp,
     account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Opened, Posted, Purpose},
     wallet::{Created, Tier, WalletEvent},
 };
+use strongroom_domain_testkit::names::CLIENT;
 use strongroom_replay::{Books, Fault};
 
 /// An account in LTC, and a wallet on each network.
 fn opened() -> State {
     let mut state = State::default();
-    let opened = Opened { client: crate::world::CLIENT, asset: LTC.network.native_asset() };
+    let opened = Opened { client: CLIENT, asset: LTC.network.native_asset() };
     let event = Event::Account(AccountEvent::from(opened));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();
-    for side in [LTC, ETH] {
-        let created = Created { network: side.network, key: side.key(), tier: Tier::Hot };
+    for ids in [LTC, ETH] {
+        let created = Created { network: ids.network, key: ids.key(), tier: Tier::Hot };
         let event = Event::Wallet(WalletEvent::from(created));
-        state.apply(Stream::Wallet(side.wallet()), &event, Timestamp::EPOCH).unwrap();
+        state.apply(Stream::Wallet(ids.wallet()), &event, Timestamp::EPOCH).unwrap();
     }
     state
 }
 
-/// Credits five base units to the account in LTC, because the wallet of `side` received them. A wallet on
+/// Credits five base units to the account in LTC, because the wallet of `ids` received them. A wallet on
 /// another network can't hold LTC, so only `LTC` is right.
-fn posted(side: Side) -> Event {
+fn posted(ids: TestWallet) -> Event {
     let entry = JournalEntry {
-        debit: LedgerAccount::Custody(side.wallet()),
+        debit: LedgerAccount::Custody(ids.wallet()),
         credit: LedgerAccount::Client(LTC.account()),
         amount: Amount::new(5),
         purpose: Purpose::Deposit,
     };
-    let cause = Cause::Deposit(World::deposit_id(side, 1));
+    let cause = Cause::Deposit(ids.deposit(1));
     let asset = LTC.network.native_asset();
     Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }))
 }
@@ -90,7 +91,7 @@ fn a_booking_cannot_give_what_it_took_from_nobody() {
         purpose: Purpose::Booking,
     };
     let reference = "trades".to_owned().try_into().unwrap();
-    let cause = Cause::Booking { proposal: question(1), reference };
+    let cause = Cause::Booking { proposal: transfer_proposal(1), reference };
     let asset = LTC.network.native_asset();
     let event = Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();

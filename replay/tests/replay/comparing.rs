@@ -1,49 +1,54 @@
 //! `compare` checks a read model while the server uses it.
 
-use crate::book::{house, live, run};
-use crate::world::{LTC, World};
-use std::path::PathBuf;
+use crate::{log_dir::LogDir, run};
+use std::{path::PathBuf, sync::Arc};
+use strongroom_chains_testkit::{Steps as _, ids::LTC, scenario};
+use strongroom_domain_testkit::TestLedger;
 use strongroom_projections::Projections;
 use strongroom_replay::Fault;
+use strongroom_store::SqliteLog;
+use strongroom_store_testkit::{append_missing, export_bytes};
 
-/// A custody house with an open log and read model, as while its server runs.
-struct Served {
+/// An open log and read model, as while its server runs.
+struct OpenDatabases {
     directory: tempfile::TempDir,
     log: PathBuf,
     model: PathBuf,
-    world: World,
+    ledger: TestLedger,
+    store: Arc<SqliteLog>,
     projections: Projections,
 }
 
 /// An open log and its read model, which has all entries.
-async fn served() -> Served {
+async fn served() -> OpenDatabases {
     served_after(0).await
 }
 
 /// The same, with one more entry after so many quiet days.
-async fn served_after(days: u64) -> Served {
+async fn served_after(days: u64) -> OpenDatabases {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("log.db");
     let model = directory.path().join("read.db");
-    let mut world = house(&log);
-    live(&mut world).await;
+    let mut ledger = scenario::sample();
     if days > 0 {
-        world.wait(days * 86_400);
-        world.see(LTC, 5, 100).await.unwrap();
+        ledger.wait(days * 86_400);
+        ledger.see_deposit(LTC, 5, 100).unwrap();
     }
+    let store = Arc::new(SqliteLog::open(&log).unwrap());
+    append_missing(&*store, &ledger.entries).await;
     let projections = Projections::open(&model).unwrap();
     let running = {
         let projections = projections.clone();
-        let log = world.reader();
+        let log = Arc::clone(&store);
         tokio::spawn(async move { projections.run(log).await })
     };
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
-    projections.wait_for(world.state.head.position.get(), deadline).await.unwrap();
+    projections.wait_for(ledger.state.head.position.get(), deadline).await.unwrap();
     running.abort();
-    Served { directory, log, model, world, projections }
+    OpenDatabases { directory, log, model, ledger, store, projections }
 }
 
-impl Served {
+impl OpenDatabases {
     fn compare(&self) -> (i32, String) {
         run(&["compare", self.log.to_str().unwrap(), self.model.to_str().unwrap()])
     }
@@ -60,7 +65,8 @@ async fn a_read_model_matches_its_log_even_if_it_is_behind() {
     let (code, output) = served.compare();
     assert_eq!(code, 0, "{output}");
     let position = served.projections.head().position;
-    served.world.see(LTC, 5, 100).await.unwrap();
+    served.ledger.see_deposit(LTC, 5, 100).unwrap();
+    append_missing(&*served.store, &served.ledger.entries).await;
     let (code, output) = served.compare();
     assert_eq!(code, 0, "{output}");
     assert!(output.contains(&format!("rows at {position}:")), "{output}");
@@ -196,12 +202,12 @@ async fn rebuild_creates_a_read_model() {
 
 #[tokio::test]
 async fn rebuild_refuses_a_damaged_log() {
-    let book = crate::book::Book::written().await;
-    let mut pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let mut pairs = dir.pairs();
     pairs.remove(20);
-    let file = book.file("damaged.jsonl");
-    std::fs::write(&file, crate::book::bytes(&pairs)).unwrap();
-    let out = book.file("made.db");
+    let file = dir.file("damaged.jsonl");
+    std::fs::write(&file, export_bytes(&pairs)).unwrap();
+    let out = dir.file("made.db");
     let (code, output) = run(&["rebuild", file.to_str().unwrap(), "--out", out.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Missing.exit_code()), "{output}");
     assert!(!out.exists());
@@ -209,9 +215,9 @@ async fn rebuild_refuses_a_damaged_log() {
 
 #[tokio::test]
 async fn reports_match_the_log_after_a_booking() {
-    let book = crate::book::Book::with_booking().await;
-    let model = book.file("read.db");
-    let log = book.log.to_str().unwrap();
+    let dir = LogDir::new(&scenario::sample_with_book_transfer()).await;
+    let model = dir.file("read.db");
+    let log = dir.log.to_str().unwrap();
     let model = model.to_str().unwrap();
     for arguments in [&["rebuild", log, "--out", model][..], &["compare", log, model]] {
         let (code, output) = run(arguments);

@@ -1,28 +1,26 @@
 //! Proofs of enclaves in a log. No signer ever made a real one, so none of these is valid.
 
-use crate::book::{house, run};
-use std::path::Path;
+use crate::{log_dir::LogDir, run};
+use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{Bytes, Digest, signer::Running};
 
 /// Writes a log in which three signers report: with nonsense, without a proof, and with another program's proof.
-async fn write_log(path: &Path) {
-    let mut world = house(path);
-    world.found().await;
+async fn write_log() -> LogDir {
+    let mut ledger = scenario::genesis_only();
     let running = Running { program: Digest::of(b"a program"), hsm: None };
     let real_proof = Bytes(include_bytes!("../dcap-qvl/sgx_quote").to_vec());
-    world.report_program(1, running.clone(), Some(Bytes(vec![7; 99]))).await;
-    world.report_program(2, running.clone(), None).await;
-    world.report_program(3, running, Some(real_proof)).await;
+    ledger.report_build(1, running.clone(), Some(Bytes(vec![7; 99])));
+    ledger.report_build(2, running.clone(), None);
+    ledger.report_build(3, running, Some(real_proof));
+    LogDir::new(&ledger).await
 }
 
 #[tokio::test]
 async fn verify_says_that_it_left_proofs_unverified() {
-    let folder = tempfile::tempdir().unwrap();
-    let log = folder.path().join("log.db");
-    write_log(&log).await;
-    let (code, text) = run(&["verify", log.to_str().unwrap()]);
+    let dir = write_log().await;
+    let (code, text) = run(&["verify", dir.log.to_str().unwrap()]);
     assert!(code == 0 && text.contains("proofs of enclaves were NOT VERIFIED (2)"), "{text}");
-    let (_, json) = run(&["--json", "verify", log.to_str().unwrap()]);
+    let (_, json) = run(&["--json", "verify", dir.log.to_str().unwrap()]);
     assert!(json.contains(r#""unverified_enclave_proofs":2"#), "{json}");
 }
 
@@ -31,10 +29,8 @@ async fn verify_says_that_it_left_proofs_unverified() {
 fn an_invalid_proof_doesnt_stop_the_others() {
     use strongroom_replay::{Collateral, EnclaveOutcome, Expected, Fault, Source, enclaves};
 
-    let folder = tempfile::tempdir().unwrap();
-    let log = folder.path().join("log.db");
-    tokio::runtime::Runtime::new().unwrap().block_on(write_log(&log));
-    let log = log.to_str().unwrap();
+    let dir = tokio::runtime::Runtime::new().unwrap().block_on(write_log());
+    let log = dir.log.to_str().unwrap();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
     // The collateral was valid on 1 July 2025.
     let collateral = Collateral::read(&[file], 1_751_328_000).unwrap();

@@ -1,22 +1,27 @@
 //! `explain` and `as-of` show what is in the log, with the entries' positions.
 
-use crate::book::{Book, find, house, live, run};
-use crate::world::{APPROVERS, ETH, LTC, MAKER, OFFICER, ORDER, key_of, question, transfer};
-use ed25519_dalek::Signer as _;
+use crate::{entries::find, log_dir::LogDir, run};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, LTC, ORDER, SECURITY_OFFICER, transfer, transfer_proposal},
+    scenario,
+};
 use strongroom_domain::{
-    Amount, Bytes, Command, Date,
+    Amount, Command, Date,
     approval_key::Evidence,
     proposal::{Booking, Subject},
     statement::Answer,
     statement_together,
     transfer::Stopped,
 };
+use strongroom_domain_testkit::names::{ANN, BEN, MAKER, key_of, public, sign};
 use strongroom_replay::Fault;
+use strongroom_store_testkit::export_bytes;
 
 #[tokio::test]
 async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
-    let book = Book::written().await;
-    let log = book.log.to_str().unwrap();
+    let dir = LogDir::sample().await;
+    let log = dir.log.to_str().unwrap();
     let id = transfer(1).to_string();
     let (code, page) = run(&["explain", &id, log]);
     assert_eq!(code, 0, "{page}");
@@ -38,7 +43,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
         assert!(page.contains(part), "{part}: {page}");
     }
     // Each decision is there once, with everything that followed from it.
-    let pairs = book.pairs();
+    let pairs = dir.pairs();
     let requested = find(&pairs, "transfer.requested") + 1;
     for position in [requested, find(&pairs, "transfer.confirmed") + 1] {
         assert_eq!(page.matches(&format!("[{position}] ")).count(), 1, "{page}");
@@ -55,43 +60,35 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
 
 #[tokio::test]
 async fn explain_shows_a_payouts_reference() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = house(&log);
-    live(&mut world).await;
-    let intent = world.intent(LTC, ORDER, 5_000, 100);
-    world.request(intent, ORDER).await.unwrap();
-    drop(world);
-    let (code, page) = run(&["explain", &transfer(ORDER).to_string(), log.to_str().unwrap()]);
+    let mut ledger = scenario::sample();
+    let intent = ledger.intent(LTC, ORDER, 5_000, 100);
+    ledger.request_withdrawal(intent, ORDER).unwrap();
+    let dir = LogDir::new(&ledger).await;
+    let (code, page) = run(&["explain", &transfer(ORDER).to_string(), dir.log.to_str().unwrap()]);
     assert_eq!(code, 0, "{page}");
     assert!(page.contains("ordered on 2026-11-22") && page.contains("payout-4711"), "{page}");
 }
 
 #[tokio::test]
 async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = house(&log);
-    world.found().await;
-    world.furnish().await;
-    world.see(LTC, 2, 700_000).await.unwrap();
-    world.credit(LTC, 2).await.unwrap();
-    let mut intent = world.intent(LTC, 1, 5_000, 100);
-    intent.destination = world.ltc.deposit.clone();
-    world.request(intent, 1).await.unwrap();
+    let mut ledger = scenario::unfunded();
+    ledger.receive(LTC, 2, 700_000);
+    let mut intent = ledger.intent(LTC, 1, 5_000, 100);
+    intent.destination = ledger.deposit_address(LTC);
+    ledger.request_withdrawal(intent, 1).unwrap();
     for n in [2, 3, 4] {
-        let intent = world.intent(LTC, n, 5_000, 100);
-        world.request(intent, n).await.unwrap();
+        let intent = ledger.intent(LTC, n, 5_000, 100);
+        ledger.request_withdrawal(intent, n).unwrap();
     }
-    world.answer(question(2), 0, Answer::Decline).await.unwrap();
-    world.answer(question(2), 1, Answer::Decline).await.unwrap();
-    world.answer(question(4), 0, Answer::Approve).await.unwrap();
-    world.answer(question(4), 1, Answer::Approve).await.unwrap();
-    world.fail(4, "no fee would do".to_owned()).await.unwrap();
-    world.wait(4_000);
-    let expire = Command::ExpireProposal { proposal: question(3) };
-    world.act(expire).await.unwrap();
-    let explain = |n: u8| run(&["explain", &transfer(n).to_string(), log.to_str().unwrap()]);
+    ledger.cast_vote(transfer_proposal(2), ANN, Answer::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), BEN, Answer::Decline).unwrap();
+    ledger.approve(transfer_proposal(4), &[ANN, BEN]);
+    ledger.fail_transfer(4, "no fee would do".to_owned()).unwrap();
+    ledger.wait(4_000);
+    let expire = Command::ExpireProposal { proposal: transfer_proposal(3) };
+    ledger.run(expire);
+    let dir = LogDir::new(&ledger).await;
+    let explain = |n: u8| run(&["explain", &transfer(n).to_string(), dir.log.to_str().unwrap()]);
     for (n, parts) in [
         (1, ["State: **refused**", "rule allowlist (allowlist): FORBIDS IT", "nobody was asked"]),
         (2, ["State: **rejected**", "> DECLINE the following.", "is available again"]),
@@ -110,31 +107,30 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
 
 #[tokio::test]
 async fn explain_shows_the_whole_list_that_was_signed() {
-    let folder = tempfile::tempdir().unwrap();
-    let log = folder.path().join("log.db");
-    let mut world = house(&log);
-    live(&mut world).await;
-    let buyer = world.open_for_another_client(1).await;
+    let mut ledger = scenario::sample();
+    let buyer = ledger.open_for_another_client(1);
     let subject = Subject::Book(Booking {
         reference: "trades".to_owned().try_into().unwrap(),
-        ordered: Date::of(world.now()),
+        ordered: Date::of(ledger.now),
         from: [(LTC.account(), Amount::new(7))].into(),
         to: [(buyer, Amount::new(7))].into(),
     });
     let proposal = subject.proposal_id().unwrap();
-    let expires_at = world.now().plus_seconds(600);
-    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await.unwrap();
-    world.answer(proposal, 1, Answer::Approve).await.unwrap();
+    let expires_at = ledger.now.plus_seconds(600);
+    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.cast_vote(proposal, BEN, Answer::Approve).unwrap();
     // The list carries the booking out, so the state after its entry has forgotten what the booking asked.
-    let proposals = vec![proposal, question(2)];
-    let approver = APPROVERS[0];
-    let text = statement_together(&world.state, &proposals, approver).unwrap();
+    let proposals = vec![proposal, transfer_proposal(2)];
+    let approver = ANN;
+    let text = statement_together(&ledger.state, &proposals, approver).unwrap();
     let secret = key_of(approver.0);
-    let signature = Bytes(secret.sign(text.as_bytes()).to_vec());
+    let signature = sign(&secret, &text);
     let evidence = Evidence::Signature { signature: signature.clone() };
-    let key = Bytes(secret.verifying_key().to_bytes().to_vec());
-    world.act(Command::ApproveTogether { proposals, approver, key, evidence }).await.unwrap();
-    let (code, page) = run(&["--json", "explain", &transfer(2).to_string(), log.to_str().unwrap()]);
+    let key = public(&secret);
+    ledger.run(Command::ApproveTogether { proposals, approver, key, evidence });
+    let dir = LogDir::new(&ledger).await;
+    let (code, page) =
+        run(&["--json", "explain", &transfer(2).to_string(), dir.log.to_str().unwrap()]);
     assert_eq!(code, 0, "{page}");
     assert!(page.contains(&serde_json::to_string(&text).unwrap()), "{page}");
     assert!(page.contains(&format!("Verified signature: {signature}")), "{page}");
@@ -142,9 +138,9 @@ async fn explain_shows_the_whole_list_that_was_signed() {
 
 #[tokio::test]
 async fn as_of_shows_the_state_at_that_time() {
-    let book = Book::written().await;
-    let log = book.log.to_str().unwrap();
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let log = dir.log.to_str().unwrap();
+    let pairs = dir.pairs();
     let as_of = |moment: &str| {
         let (code, output) = run(&["--json", "as-of", moment, log]);
         assert_eq!(code, 0, "{output}");
@@ -189,31 +185,30 @@ async fn as_of_shows_the_state_at_that_time() {
 
 #[tokio::test]
 async fn as_of_lists_no_transfer_that_an_officer_stopped() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = house(&log);
-    live(&mut world).await;
+    let mut ledger = scenario::sample();
+    let dir = LogDir::new(&ledger).await;
     let unfinished = || {
-        let (code, output) = run(&["--json", "as-of", "2100-01-01", log.to_str().unwrap()]);
+        let (code, output) = run(&["--json", "as-of", "2100-01-01", dir.log.to_str().unwrap()]);
         assert_eq!(code, 0, "{output}");
         serde_json::from_str::<serde_json::Value>(&output).unwrap()["transfers"].clone()
     };
     let waiting = transfer(2);
     assert_eq!(unfinished(), serde_json::json!({ waiting.to_string(): "awaiting-approval" }));
-    let stopped = Stopped { person: OFFICER, reason: "a wrong invoice".to_owned() };
-    world.act(Command::StopTransfer { transfer: waiting, stopped }).await.unwrap();
+    let stopped = Stopped { person: SECURITY_OFFICER, reason: "a wrong invoice".to_owned() };
+    ledger.run(Command::StopTransfer { transfer: waiting, stopped });
+    dir.update(&ledger).await;
     assert_eq!(unfinished(), serde_json::json!({}));
 }
 
 /// Entries after the requested moment are checked for their form, so damage there is noticed.
 #[tokio::test]
 async fn as_of_refuses_a_damaged_log() {
-    let book = Book::written().await;
-    let mut pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let mut pairs = dir.pairs();
     let last = pairs.len() - 2;
     pairs[last].payload.push(b' ');
-    let file = book.file("damaged.jsonl");
-    std::fs::write(&file, crate::book::bytes(&pairs)).unwrap();
+    let file = dir.file("damaged.jsonl");
+    std::fs::write(&file, export_bytes(&pairs)).unwrap();
     let (code, output) = run(&["as-of", "5", file.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Altered.exit_code()), "{output}");
 }

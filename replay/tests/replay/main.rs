@@ -7,28 +7,26 @@
 )]
 
 mod balancing;
-mod book;
-#[path = "../../../eventlog/testkit/src/postgres.rs"]
-mod cluster;
 mod comparing;
 mod enclaves;
+mod entries;
 mod explaining;
 mod exporting;
 mod forging;
 mod listing;
+mod log_dir;
 mod parting;
 mod postgres;
+mod proofs;
 mod python;
 mod reserves;
 mod resuming;
 mod segments;
 mod tampering;
 mod watching;
-mod witnesses;
 mod witnessing;
-#[path = "../../../projections/tests/projections/world/mod.rs"]
-#[expect(dead_code, reason = "this house is used for more elsewhere")]
-mod world;
 
-/// The program that [`book::run`] runs.
-const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-replay");
+/// Runs `strongroom-replay`, and returns its exit code and output.
+fn run(arguments: &[&str]) -> (i32, String) {
+    strongroom_store_testkit::run_binary(env!("CARGO_BIN_EXE_strongroom-replay"), arguments)
+}

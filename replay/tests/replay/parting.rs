@@ -1,16 +1,17 @@
 //! `diff` shows whether two logs are equal, one begins the other, or where they differ.
 
-use crate::book::{Book, bytes, rechained, run};
+use crate::{entries::rechained, log_dir::LogDir, run};
 use strongroom_replay::Fault;
+use strongroom_store_testkit::export_bytes;
 
 #[tokio::test]
 async fn diff_finds_the_first_different_entry() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let log = book.log.to_str().unwrap();
-    let other = book.file("other.jsonl");
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let log = dir.log.to_str().unwrap();
+    let other = dir.file("other.jsonl");
     let diff = |other_pairs: &[strongroom_eventlog::export::Pair]| {
-        std::fs::write(&other, bytes(other_pairs)).unwrap();
+        std::fs::write(&other, export_bytes(other_pairs)).unwrap();
         run(&["diff", log, other.to_str().unwrap()])
     };
     let (code, output) = diff(&pairs);
@@ -20,13 +21,16 @@ async fn diff_finds_the_first_different_entry() {
     let (code, output) = run(&["diff", "-", "-"]);
     assert_eq!(code, i32::from(Fault::Unreadable.exit_code()), "{output}");
     // A file that was cut off after some bytes.
-    std::fs::write(&other, &bytes(&pairs)[..9_000]).unwrap();
+    std::fs::write(&other, &export_bytes(&pairs)[..9_000]).unwrap();
     let (code, output) = run(&["diff", log, other.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Truncated.exit_code()), "{output}");
-    let rest = book.file("rest.jsonl");
+    let rest = dir.file("rest.jsonl");
     let (code, output) = run(&["export", other.to_str().unwrap(), rest.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Truncated.exit_code()), "{output}");
-    assert!(bytes(&pairs).starts_with(&std::fs::read(&rest).unwrap()), "what was there is kept");
+    assert!(
+        export_bytes(&pairs).starts_with(&std::fs::read(&rest).unwrap()),
+        "what was there is kept"
+    );
 
     let (code, output) = diff(&pairs[..7]);
     assert_eq!(code, i32::from(Fault::Prefix.exit_code()), "{output}");
@@ -45,7 +49,7 @@ async fn diff_finds_the_first_different_entry() {
 
     let mut payload = pairs.clone();
     payload[3].payload.push(b' ');
-    std::fs::write(&other, bytes(&payload)).unwrap();
+    std::fs::write(&other, export_bytes(&payload)).unwrap();
     let (code, output) = run(&["--json", "diff", log, other.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
     let object: serde_json::Value = serde_json::from_str(&output).unwrap();

@@ -1,11 +1,11 @@
 //! A log on PostgreSQL gives the same result as a file. Needs PostgreSQL's programs, and starts its
 //! own server.
 
-use crate::book::{house, house_at, live, run};
-use crate::cluster::Cluster;
+use crate::run;
+use strongroom_chains_testkit::scenario;
 use strongroom_replay::Fault;
-use strongroom_store::SqliteAudit;
-use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_store::{Options, PostgresLog, SqliteAudit, SqliteLog};
+use strongroom_store_testkit::{BlockingAudit as _, append_missing, postgres::Cluster};
 
 #[tokio::test]
 async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
@@ -14,9 +14,10 @@ async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
     let cluster = Cluster::start();
     let url = cluster.database();
     let database = url.rsplit_once('/').unwrap().1;
-    live(&mut house_at(&url).await).await;
+    let entries = scenario::sample().entries;
+    append_missing(&PostgresLog::open(&url, &Options::default()).await.unwrap(), &entries).await;
     let (log, export) = (path("log.db"), path("log.jsonl"));
-    live(&mut house(log.as_ref())).await;
+    append_missing(&SqliteLog::open(&log).unwrap(), &entries).await;
 
     let (code, output) = run(&["verify", &url]);
     assert_eq!(code, 0, "{output}");

@@ -1,9 +1,10 @@
 //! The Python script for auditors reports the same as the program.
 
-use crate::book::{Book, bytes, run};
-use crate::witnesses::{cosigned, tree};
-use std::path::Path;
-use std::process::Command;
+use crate::{entries::head, log_dir::LogDir, run};
+use std::{path::Path, process::Command};
+use strongroom_chains_testkit::witnesses::cosigned;
+use strongroom_domain_testkit::checkpoints::tree_head;
+use strongroom_store_testkit::export_bytes;
 
 /// Runs `docs/audit/check_log.py`. Returns whether it succeeded, and its output.
 pub(crate) fn python(arguments: &[&Path]) -> (bool, String) {
@@ -21,33 +22,34 @@ pub(crate) fn script(name: &str, arguments: &[&Path]) -> (bool, String) {
 
 #[tokio::test]
 async fn the_script_checks_trees_checkpoints_and_segments() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let file = book.file("log.jsonl");
-    let out = book.file("export");
-    std::fs::write(&file, bytes(&pairs)).unwrap();
-    let arguments = ["export", book.log.to_str().unwrap(), "--out", out.to_str().unwrap()];
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let file = dir.file("log.jsonl");
+    let out = dir.file("export");
+    std::fs::write(&file, export_bytes(&pairs)).unwrap();
+    let arguments = ["export", dir.log.to_str().unwrap(), "--out", out.to_str().unwrap()];
     assert_eq!(run(&[arguments.as_slice(), &["--segment", "9"]].concat()).0, 0);
-    let head = crate::book::head(&pairs);
-    let expected = format!("ok {} {} {}\n", head.position, head.leaf, tree(&pairs).root);
+    let head = head(&pairs);
+    let expected = format!("ok {} {} {}\n", head.position, head.leaf, tree_head(&pairs).root);
     assert_eq!(python(&[&file]), (true, expected.clone()));
     let short = format!("ok {} {}\n", head.position, head.leaf);
     assert_eq!(script("check_export.py", &[&file]), (true, short));
     assert_eq!(python(&[&out]), (true, expected.clone()));
 
     let flag = Path::new("--checkpoint");
-    let checkpoint = book.file("checkpoint");
+    let checkpoint = dir.file("checkpoint");
     let with = |log: &Path, size: usize| {
-        std::fs::write(&checkpoint, cosigned(tree(&pairs[..size]), [1, 2, 3]).to_string()).unwrap();
+        std::fs::write(&checkpoint, cosigned(tree_head(&pairs[..size]), [1, 2, 3]).to_string())
+            .unwrap();
         python(&[log, flag, &checkpoint])
     };
     for size in [1, 8, 9, pairs.len()] {
         assert_eq!(with(&out, size), (true, expected.clone()));
     }
-    std::fs::write(&file, bytes(&pairs[..20])).unwrap();
+    std::fs::write(&file, export_bytes(&pairs[..20])).unwrap();
     let (is_accepted, output) = with(&file, pairs.len());
     assert!(!is_accepted && output.contains("it was cut or rolled back"), "{output}");
-    let note = cosigned(tree(&pairs[1..]), [1, 2, 3]).to_string();
+    let note = cosigned(tree_head(&pairs[1..]), [1, 2, 3]).to_string();
     std::fs::write(&checkpoint, note).unwrap();
     let (is_accepted, output) = python(&[&out, flag, &checkpoint]);
     assert!(!is_accepted && output.contains("another history"), "{output}");

@@ -3,15 +3,9 @@
 //! Each proof is an *epoch*. The server opens it, commits to trees of what clients are owed, counts the
 //! wallets on their chains, and lets their keys sign. Then a person seals it, which records the totals.
 
-use crate::book::{
-    Book, ETH_SEED, HALF, HIGHEST_COST, agree, bytes, find, house, recorded, run, sign,
-    signed as sign_payment, unsigned,
+use crate::{
+    entries::find, log_dir::LogDir, proofs::files, python::script, run, witnessing::receipt,
 };
-use crate::python::script;
-use crate::witnesses::{cosigned, files, tree};
-use crate::witnessing::receipt;
-use crate::world::{CLIENT, ETH, LOG, LTC, OFFICER, Side, World, block, question, read, transfer};
-use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -19,25 +13,39 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_chains::{Context, SignedTx, messages, wallet_lines};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, LTC, SECURITY_OFFICER, TestWallet, transfer, transfer_proposal},
+    scenario::{self, HALF},
+    signing::{ETH_SEED, HIGHEST_COST, sign_as_wallet, signed_tx, unsigned_tx},
+    witnesses::cosigned,
+};
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, PersonId, Position, State,
-    Token,
-    charter::{Machine, PeopleChange, Role, Signed},
+    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, PersonId, State, Token,
+    charter::{Role, Signed},
     clearance::Check,
-    deposit::{DepositSeen, Origin},
+    deposit::DepositSeen,
     fact_content,
     observation::{ChainFact, Observation},
-    policy::{Cleared, Demand, PolicyRule, Scope},
-    proposal::{ProveReserves, Subject},
+    policy::{Cleared, Demand},
+    proposal::ProveReserves,
     reserves::{
         Claims, Committed, Counted, Epoch, EpochClaims, HeldAsset, OnChain, Proven, ReservesEvent,
         Tree,
     },
-    statement::{self, Answer},
-    transfer::AttemptSigned,
+    statement,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    checkpoints::tree_head,
+    commands::block,
+    genesis::rule,
+    ledger::decode_entry,
+    names::{ANN, CAT, CLIENT, LOG, key_of, sign},
 };
 use strongroom_eventlog::reserves::{AssetRoot, Claim, ClientHeader, EpochFacts, TreeError};
 use strongroom_replay::Fault;
+use strongroom_store_testkit::export_bytes;
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
@@ -57,72 +65,61 @@ fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
 }
 
-fn open(world: &World) -> &Epoch {
-    world.state.reserves.open().unwrap()
+fn open(ledger: &TestLedger) -> &Epoch {
+    ledger.state.reserves.open().unwrap()
 }
 
 /// The facts and claims of the last epoch, derived from the log alone.
-async fn owed(world: &World) -> (EpochFacts, Claims) {
+fn owed(ledger: &TestLedger) -> (EpochFacts, Claims) {
     let mut state = State::default();
     let mut owed = EpochClaims::default();
-    for record in world.log.read_from(Position::FIRST, 1000).await.unwrap() {
-        let recorded = read(&record);
-        state.evolve(&recorded).unwrap();
-        owed.note(&state, &recorded);
+    for recorded in &ledger.history {
+        state.evolve(recorded).unwrap();
+        owed.note(&state, recorded);
     }
     owed.found().unwrap().clone()
 }
 
 /// A quorum admits a token, and the client gets some of it.
-async fn deposit_tokens(world: &mut World) {
-    let mut policy = world.policy(2);
+fn deposit_tokens(ledger: &mut TestLedger) {
+    let mut policy = ledger.next_policy();
     let id = CONTRACT.parse().unwrap();
     let min_sweep = Amount::new(1);
     policy.tokens.0.insert(usdc(), Token { id, decimals: 6, min_sweep, closed: false });
-    let proposal = agree(world, Subject::PolicyChange(policy)).await;
-    world.act(Command::EnactPolicy { proposal }).await.unwrap();
+    ledger.pass_policy(policy);
     let place = format!("{}#7", Digest([3; 32]));
     let deposit = DepositId::of(ETH.network, &place);
-    let seen = DepositSeen {
-        wallet: ETH.wallet(),
-        address: world.eth.deposit.clone(),
-        account: AccountId::of(CLIENT, usdc()),
-        asset: usdc(),
-        amount: Amount::new(TOKENS),
-        origin: Origin::Payment,
-        place,
-        block: block(3),
-        senders: None,
-    };
-    world.act(Command::SeeDeposit { deposit, seen }).await.unwrap();
-    world.act(Command::CreditDeposit { deposit, confirmations: 2 }).await.unwrap();
+    let account = AccountId::of(CLIENT, usdc());
+    let seen = DepositSeen { account, asset: usdc(), place, ..ledger.deposit_seen(ETH, 3, TOKENS) };
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
 }
 
 /// Opens an epoch and records everything up to the signatures of its keys.
-async fn prepare_epoch(world: &mut World) {
-    open_epoch(world).await;
-    count_wallets(world, 0).await;
+fn prepare_epoch(ledger: &mut TestLedger) {
+    open_epoch(ledger);
+    count_wallets(ledger, 0);
 }
 
 /// Opens an epoch and commits to its liabilities.
-async fn open_epoch(world: &mut World) {
-    agree(world, ProveReserves {}.into()).await;
-    let (facts, claims) = owed(world).await;
+fn open_epoch(ledger: &mut TestLedger) {
+    ledger.pass_proposal(ProveReserves {}.into());
+    let (facts, claims) = owed(ledger);
     let mut trees = BTreeMap::new();
     let built = claims.build(&facts, &SECRET, |asset, tree| {
         trees.insert(asset, Tree { depth: tree.root().depth, root: tree.root().root });
         Ok::<(), TreeError>(())
     });
     built.unwrap();
-    let epoch = open(world).number;
-    world.act(Command::CommitReserves(Committed { epoch, trees })).await.unwrap();
+    let epoch = open(ledger).number;
+    ledger.run(Command::CommitReserves(Committed { epoch, trees }));
 }
 
 /// Counts each wallet. On its chain it has what the log said when the epoch was opened. Only of ether it has
 /// `paid` wei less.
-async fn count_wallets(world: &mut World, paid: u128) {
-    let epoch = open(world).number;
-    for (wallet, reserve) in open(world).wallets.clone() {
+fn count_wallets(ledger: &mut TestLedger, paid: u128) {
+    let epoch = open(ledger).number;
+    for (wallet, reserve) in open(ledger).wallets.clone() {
         let amount_on_chain = |held: &HeldAsset| {
             let paid = if held.asset == ETH.network.native_asset() { paid } else { 0 };
             let chain = held.ledger.checked_sub(Amount::new(paid)).unwrap();
@@ -131,74 +128,69 @@ async fn count_wallets(world: &mut World, paid: u128) {
         let on_chain: BTreeMap<_, _> = reserve.assets.iter().map(amount_on_chain).collect();
         let wallets = [(wallet, on_chain)].into();
         let counted = Counted { epoch, network: reserve.network, block: block(9), wallets };
-        world.act(Command::CountReserves(counted)).await.unwrap();
+        ledger.run(Command::CountReserves(counted));
     }
 }
 
 /// The signature of a wallet's key for the open epoch.
-fn signed(world: &World, side: Side) -> Proven {
-    let epoch = open(world).number;
-    let wallet = side.wallet();
-    let text = statement::reserve_proof(LOG, open(world), wallet).unwrap();
-    let sender = Context::of(&world.state, wallet).unwrap().sender();
-    let form = messages(side.network).unwrap();
-    let signature = sign(side, &form.message(sender, &text).unwrap().sign);
+fn signed(ledger: &TestLedger, ids: TestWallet) -> Proven {
+    let epoch = open(ledger).number;
+    let wallet = ids.wallet();
+    let text = statement::reserve_proof(LOG, open(ledger), wallet).unwrap();
+    let sender = Context::of(&ledger.state, wallet).unwrap().sender();
+    let form = messages(ids.network).unwrap();
+    let signature = sign_as_wallet(ids, &form.message(sender, &text).unwrap().sign);
     let signature = form.assemble_message(sender, &text, &signature).unwrap();
     Proven { epoch, wallet, signature }
 }
 
-async fn seal(world: &mut World, hidden: Option<Digest>) {
-    let epoch = open(world).number;
-    let unproven = open(world).unproven();
-    world.act(Command::SealReserves { epoch, unproven, hidden, person: OFFICER }).await.unwrap();
+fn seal(ledger: &mut TestLedger, hidden: Option<Digest>) {
+    let epoch = open(ledger).number;
+    let unproven = open(ledger).unproven();
+    ledger.run(Command::SealReserves { epoch, unproven, hidden, person: SECURITY_OFFICER });
 }
 
-/// A custody house whose client has deposits of LTC, ether and tokens.
-async fn funded(log: &Path) -> World {
-    let mut world = house(log);
-    world.found().await;
-    world.furnish().await;
-    for (side, n) in [(LTC, 1), (ETH, 2)] {
-        world.see(side, n, MONEY).await.unwrap();
-        world.credit(side, n).await.unwrap();
+/// A log whose client has deposits of LTC, ether and tokens.
+fn funded() -> TestLedger {
+    let mut ledger = scenario::unfunded();
+    for (ids, n) in [(LTC, 1), (ETH, 2)] {
+        ledger.receive(ids, n, MONEY);
     }
-    deposit_tokens(&mut world).await;
-    world
+    deposit_tokens(&mut ledger);
+    ledger
 }
 
 /// A log with one epoch that can be sealed. The keys of these wallets have signed.
-async fn proven(sides: &[Side]) -> (Book, World) {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = funded(&log).await;
-    prepare_epoch(&mut world).await;
-    for side in sides {
-        let proven = signed(&world, *side);
-        world.act(Command::ProveReserves(proven)).await.unwrap();
+fn proven(wallets: &[TestWallet]) -> TestLedger {
+    let mut ledger = funded();
+    prepare_epoch(&mut ledger);
+    for ids in wallets {
+        let proven = signed(&ledger, *ids);
+        ledger.run(Command::ProveReserves(proven));
     }
-    (Book { directory, log }, world)
+    ledger
 }
 
 /// A log with one sealed epoch, closed.
-async fn written(sides: &[Side]) -> (Book, EpochFacts, Claims) {
-    let (book, mut world) = proven(sides).await;
-    let (facts, claims) = owed(&world).await;
-    seal(&mut world, None).await;
-    (book, facts, claims)
+async fn written(wallets: &[TestWallet]) -> (LogDir, EpochFacts, Claims) {
+    let mut ledger = proven(wallets);
+    let (facts, claims) = owed(&ledger);
+    seal(&mut ledger, None);
+    (LogDir::new(&ledger).await, facts, claims)
 }
 
 /// The same with hidden totals. The institution claims to hold this much more of everything than the log says.
-async fn hidden(more: u128) -> (Book, Amounts, Claims) {
-    let (book, mut world) = proven(&[LTC, ETH]).await;
-    let (facts, claims) = owed(&world).await;
-    let mut totals = open(&world).totals().unwrap();
+async fn hidden(more: u128) -> (LogDir, Amounts, Claims) {
+    let mut ledger = proven(&[LTC, ETH]);
+    let (facts, claims) = owed(&ledger);
+    let mut totals = open(&ledger).totals().unwrap();
     for total in totals.values_mut() {
         total.held = total.held.checked_add(Amount::new(more)).unwrap();
     }
-    let roots = open(&world).assets();
+    let roots = open(&ledger).assets();
     let amounts = Amounts::new((&facts, &claims), &roots, &totals, &SECRET).unwrap();
-    seal(&mut world, Some(amounts.commitments.digest())).await;
-    (book, amounts, claims)
+    seal(&mut ledger, Some(amounts.commitments.digest()));
+    (LogDir::new(&ledger).await, amounts, claims)
 }
 
 /// A client's claims, and the roots of all trees.
@@ -225,20 +217,20 @@ fn client_file(header: &ClientHeader, claims: &[Claim]) -> String {
 }
 
 /// What a client needs: their file, which is written later, the epoch's receipt, and the witnesses' policy.
-fn with_receipt(book: &Book) -> [PathBuf; 3] {
-    let pairs = book.pairs();
-    let file = book.file("client.jsonl");
-    let proof = book.file("epoch.receipt");
+fn with_receipt(dir: &LogDir) -> [PathBuf; 3] {
+    let pairs = dir.pairs();
+    let file = dir.file("client.jsonl");
+    let proof = dir.file("epoch.receipt");
     let index = find(&pairs, "reserves.sealed");
     fs::write(&proof, receipt(&pairs, index, pairs.len(), &[1, 2, 3]).to_string()).unwrap();
-    let (_, policy) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
+    let (_, policy) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     [file, proof, policy]
 }
 
 /// The file of one client of a sealed epoch.
-fn own_file(book: &Book, facts: EpochFacts, claims: &Claims) -> String {
-    let pairs = book.pairs();
-    let recorded = recorded(&pairs[find(&pairs, "reserves.sealed")]);
+fn own_file(dir: &LogDir, facts: EpochFacts, claims: &Claims) -> String {
+    let pairs = dir.pairs();
+    let recorded = decode_entry(&pairs[find(&pairs, "reserves.sealed")]);
     let mut sealed = recorded.events.iter().filter_map(|(_, event)| {
         let Event::Reserves(ReservesEvent::Sealed(sealed)) = event else { return None };
         Some(sealed.reserves)
@@ -264,8 +256,8 @@ fn write_private(path: &Path, text: &str) {
 
 #[tokio::test]
 async fn an_auditor_derives_a_sealed_epoch_from_the_log() {
-    let (book, ..) = written(&[LTC, ETH]).await;
-    let log = book.log.to_str().unwrap();
+    let (dir, ..) = written(&[LTC, ETH]).await;
+    let log = dir.log.to_str().unwrap();
     let first = ["reserves", "--epoch", "1", log];
     let derive = |more: &[&str]| run(&[first.as_slice(), more].concat());
     let (exit_code, output) = derive(&[]);
@@ -279,7 +271,7 @@ async fn an_auditor_derives_a_sealed_epoch_from_the_log() {
     ] {
         assert!(output.contains(part), "{part}: {output}");
     }
-    let secret = book.file("secret");
+    let secret = dir.file("secret");
     write_private(&secret, &format!("{}\n", Digest(SECRET)));
     let (exit_code, output) = derive(&["--secret", secret.to_str().unwrap()]);
     assert!(exit_code == 0 && !output.contains("NOTE no --secret"), "{output}");
@@ -292,12 +284,12 @@ async fn an_auditor_derives_a_sealed_epoch_from_the_log() {
 
 #[tokio::test]
 async fn a_wallet_with_more_than_an_auditors_node_has_is_found() {
-    let (book, ..) = written(&[LTC, ETH]).await;
-    let log = book.log.to_str().unwrap();
-    let balances = book.file("balances");
-    let world = house(&book.file("other.db"));
-    let ltc = &world.ltc.deposit;
-    let eth = &world.eth.deposit;
+    let (dir, ..) = written(&[LTC, ETH]).await;
+    let log = dir.log.to_str().unwrap();
+    let balances = dir.file("balances");
+    let ledger = scenario::unfunded();
+    let ltc = &ledger.deposit_address(LTC);
+    let eth = &ledger.deposit_address(ETH);
     let derive = |text: String| {
         fs::write(&balances, text).unwrap();
         run(&["reserves", "--epoch", "1", log, "--balances", balances.to_str().unwrap()])
@@ -307,7 +299,7 @@ async fn a_wallet_with_more_than_an_auditors_node_has_is_found() {
     let tokens = |units: u128| format!("{coins}{eth} ethereum-dev/usdc {units}\n");
     let right = tokens(TOKENS);
     assert_eq!(derive(right.clone()).0, 0);
-    let stranger = format!("{} litecoin-regtest/ltc", world.ltc.destination);
+    let stranger = format!("{} litecoin-regtest/ltc", ledger.destination(LTC));
     for (text, reason) in [
         (tokens(TOKENS - 1), "by your balances"),
         (coins, "by your balances"),
@@ -325,14 +317,11 @@ async fn a_wallet_with_more_than_an_auditors_node_has_is_found() {
 /// Earlier arrivals are the funds that arrived before the wallet was counted.
 #[tokio::test]
 async fn an_auditor_learns_that_a_wallet_lacks_earlier_arrivals() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = funded(&log).await;
-    open_epoch(&mut world).await;
-    world.see(ETH, 8, MONEY).await.unwrap();
-    world.credit(ETH, 8).await.unwrap();
-    count_wallets(&mut world, 0).await;
-    let output = seal_and_derive(world, &log).await;
+    let mut ledger = funded();
+    open_epoch(&mut ledger);
+    ledger.receive(ETH, 8, MONEY);
+    count_wallets(&mut ledger, 0);
+    let output = seal_and_derive(ledger).await;
     let expected = format!("NOTE wallet {} had 0.000000000001400000 ETH", ETH.wallet());
     assert!(output.contains(&expected) && output.matches("NOTE wallet").count() == 1, "{output}");
     assert!(output.contains("0.000000000000700000 ETH (700000 wei)  UNEXPLAINED"), "{output}");
@@ -341,92 +330,66 @@ async fn an_auditor_learns_that_a_wallet_lacks_earlier_arrivals() {
 
 #[tokio::test]
 async fn a_wallet_that_observers_saw_is_not_unexplained() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = funded(&log).await;
-    open_epoch(&mut world).await;
-    world.see(ETH, 8, MONEY).await.unwrap();
-    world.credit(ETH, 8).await.unwrap();
-    count_wallets(&mut world, 0).await;
+    let mut ledger = funded();
+    open_epoch(&mut ledger);
+    ledger.receive(ETH, 8, MONEY);
+    count_wallets(&mut ledger, 0);
     let machine = PersonId(Uuid::from_u128(0xc0));
-    let key = SigningKey::from_bytes(&[0xc0; 32]);
-    demand_observer(&mut world, machine, &key).await;
+    demand_observer(&mut ledger, machine);
 
-    let facts = [LTC, ETH].map(|side| ChainFact::Reserve { epoch: 1, wallet: side.wallet() });
-    let contents = facts.map(|fact| (fact, fact_content(&world.state, fact).unwrap()));
-    let mut signed = Signed { machine, at: world.now(), signature: Bytes::default() };
+    let facts = [LTC, ETH].map(|ids| ChainFact::Reserve { epoch: 1, wallet: ids.wallet() });
+    let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
+    let mut signed = Signed { machine, at: ledger.now, signature: Bytes::default() };
     let text = statement::observation(LOG, &signed, &contents.into());
-    signed.signature = Bytes(key.sign(text.as_bytes()).to_bytes().to_vec());
-    world.act(Command::Observe(Observation { facts: facts.into(), signed })).await.unwrap();
-    let output = seal_and_derive(world, &log).await;
+    signed.signature = sign(&key_of(machine.0), &text);
+    ledger.run(Command::Observe(Observation { facts: facts.into(), signed }));
+    let output = seal_and_derive(ledger).await;
     assert!(output.contains("the policy demanded 1 for 2 of the wallets"), "{output}");
     assert!(output.contains("(700000 wei)  observers saw"), "{output}");
     assert!(!output.contains("UNEXPLAINED"), "{output}");
 }
 
 /// Enrols an observer, and lets the policy demand it for everything.
-async fn demand_observer(world: &mut World, id: PersonId, key: &SigningKey) {
-    let machine = Machine {
-        id,
-        key: Bytes(key.verifying_key().to_bytes().to_vec()),
-        roles: [Role::Observer].into(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at: world.now().plus_seconds(1_000_000),
-    };
-    agree(world, Subject::People(PeopleChange::EnrolMachine(machine))).await;
-    let mut policy = world.state.charter.in_force().unwrap().policy.clone();
-    policy.version += 1;
-    policy.rules.push(PolicyRule {
-        id: "observed".to_owned().try_into().unwrap(),
-        scope: Scope::default(),
-        demand: Demand::Cleared(Cleared { check: Check::Observers(1), max_age_s: 86_400 }),
-    });
-    let proposal = agree(world, Subject::PolicyChange(policy)).await;
-    world.act(Command::EnactPolicy { proposal }).await.unwrap();
+fn demand_observer(ledger: &mut TestLedger, id: PersonId) {
+    ledger.enroll_service_account(id, Role::Observer, None);
+    let mut policy = ledger.next_policy();
+    let demand = Demand::Cleared(Cleared { check: Check::Observers(1), max_age_s: 86_400 });
+    policy.rules.push(rule("observed", demand));
+    ledger.pass_policy(policy);
 }
 
 /// Lets all keys sign, seals the epoch, and returns what an auditor reads.
-async fn seal_and_derive(mut world: World, log: &Path) -> String {
-    for side in [LTC, ETH] {
-        let proven = signed(&world, side);
-        world.act(Command::ProveReserves(proven)).await.unwrap();
+async fn seal_and_derive(mut ledger: TestLedger) -> String {
+    for ids in [LTC, ETH] {
+        let proven = signed(&ledger, ids);
+        ledger.run(Command::ProveReserves(proven));
     }
-    seal(&mut world, None).await;
-    drop(world);
-    let (exit_code, output) = run(&["reserves", "--epoch", "1", log.to_str().unwrap()]);
+    seal(&mut ledger, None);
+    let dir = LogDir::new(&ledger).await;
+    let (exit_code, output) = run(&["reserves", "--epoch", "1", dir.log.to_str().unwrap()]);
     assert_eq!(exit_code, 0, "{output}");
     output
 }
 
 #[tokio::test]
 async fn what_was_on_its_way_explains_what_a_wallet_lacks() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = funded(&log).await;
-    world.see(ETH, 4, 2 * HALF).await.unwrap();
-    world.credit(ETH, 4).await.unwrap();
+    let mut ledger = funded();
+    ledger.receive(ETH, 4, 2 * HALF);
     let cap = 100_000_000_000_000;
-    let intent = world.intent(ETH, 1, HALF, cap);
-    world.request(intent.clone(), 1).await.unwrap();
-    for approver in [0, 2] {
-        world.answer(question(1), approver, Answer::Approve).await.unwrap();
-    }
-    let unsigned = unsigned(&intent, 0);
-    world.authorise(1, 1, unsigned.to_bytes(), HIGHEST_COST).await.unwrap();
-    let SignedTx { raw, id } = sign_payment(&unsigned, ETH_SEED);
-    let signed = AttemptSigned { attempt: 1, raw, transaction: id };
-    world.act(Command::RecordSigned { transfer: transfer(1), signed }).await.unwrap();
-    open_epoch(&mut world).await;
+    let intent = ledger.intent(ETH, 1, HALF, cap);
+    ledger.request_withdrawal(intent.clone(), 1).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, CAT]);
+    let unsigned = unsigned_tx(&intent, 0);
+    ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
+    let SignedTx { raw, id } = signed_tx(&unsigned, ETH_SEED);
+    ledger.record_signed(1, raw, id).unwrap();
+    open_epoch(&mut ledger);
     // The chain took the payment before the log knew, and this deposit after the block that was counted.
-    world.see(ETH, 10, MONEY).await.unwrap();
-    world.credit(ETH, 10).await.unwrap();
-    count_wallets(&mut world, HALF + HIGHEST_COST).await;
-    let output = seal_and_derive(world, &log).await;
+    ledger.receive(ETH, 10, MONEY);
+    count_wallets(&mut ledger, HALF + HIGHEST_COST);
+    let output = seal_and_derive(ledger).await;
     assert_eq!(output.matches("NOTE wallet").count(), 1, "{output}");
-    for item in
-        [format!("transfer-{}", transfer(1)), format!("deposit-{}", World::deposit_id(ETH, 10))]
-    {
+    for item in [format!("transfer-{}", transfer(1)), format!("deposit-{}", ETH.deposit(10))] {
         assert!(output.contains(&item), "{item}: {output}");
     }
     assert!(!output.contains("UNEXPLAINED"), "{output}");
@@ -434,10 +397,10 @@ async fn what_was_on_its_way_explains_what_a_wallet_lacks() {
 
 #[tokio::test]
 async fn a_log_that_ends_before_the_seal_proves_no_epoch() {
-    let (book, ..) = written(&[LTC, ETH]).await;
-    let pairs = book.pairs();
-    let file = book.file("cut.jsonl");
-    fs::write(&file, bytes(&pairs[..find(&pairs, "reserves.sealed")])).unwrap();
+    let (dir, ..) = written(&[LTC, ETH]).await;
+    let pairs = dir.pairs();
+    let file = dir.file("cut.jsonl");
+    fs::write(&file, export_bytes(&pairs[..find(&pairs, "reserves.sealed")])).unwrap();
     let (exit_code, output) = run(&["reserves", "--epoch", "1", file.to_str().unwrap()]);
     assert_eq!(exit_code, code(Fault::Truncated), "{output}");
 }
@@ -445,46 +408,45 @@ async fn a_log_that_ends_before_the_seal_proves_no_epoch() {
 /// A hostile server records a signature that a key made for another epoch.
 #[tokio::test]
 async fn an_old_signature_for_reserves_is_found_in_the_log() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = funded(&log).await;
-    prepare_epoch(&mut world).await;
-    let old = signed(&world, ETH);
+    let mut ledger = funded();
+    prepare_epoch(&mut ledger);
+    let old = signed(&ledger, ETH);
     for epoch in [1, 2] {
         if epoch == 2 {
-            prepare_epoch(&mut world).await;
+            prepare_epoch(&mut ledger);
         }
-        world.act(Command::ProveReserves(Proven { epoch, ..old.clone() })).await.unwrap();
-        let seal = Command::SealReserves { epoch, unproven: 1, hidden: None, person: OFFICER };
-        world.act(seal).await.unwrap();
+        ledger.run(Command::ProveReserves(Proven { epoch, ..old.clone() }));
+        let seal =
+            Command::SealReserves { epoch, unproven: 1, hidden: None, person: SECURITY_OFFICER };
+        ledger.run(seal);
     }
-    drop(world);
-    let (exit_code, output) = run(&["verify", log.to_str().unwrap()]);
+    let dir = LogDir::new(&ledger).await;
+    let (exit_code, output) = run(&["verify", dir.log.to_str().unwrap()]);
     assert_eq!(exit_code, code(Fault::Violation), "{output}");
     assert!(output.contains("the wallet's signature for reserves"), "{output}");
 }
 
 /// What other software needs is in the list of wallets, so auditors needn't trust ours.
 /// They get each wallet's address, the message and the signature.
-#[tokio::test]
-async fn auditors_get_what_they_need_to_verify_each_wallet() {
-    let (_book, world) = proven(&[LTC, ETH]).await;
-    let lines = String::from_utf8(wallet_lines(&world.state)).unwrap();
-    let line = |side: Side| -> Value {
+#[test]
+fn auditors_get_what_they_need_to_verify_each_wallet() {
+    let ledger = proven(&[LTC, ETH]);
+    let lines = String::from_utf8(wallet_lines(&ledger.state)).unwrap();
+    let line = |ids: TestWallet| -> Value {
         let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-        lines.find(|line| line["wallet"] == side.wallet().to_string()).unwrap()
+        lines.find(|line| line["wallet"] == ids.wallet().to_string()).unwrap()
     };
-    for side in [LTC, ETH] {
-        let line = line(side);
+    for ids in [LTC, ETH] {
+        let line = line(ids);
         assert_eq!(line["clients"], 1);
         let signed = &line["signed"];
-        let facts = if side == LTC { &world.ltc } else { &world.eth };
-        assert_eq!(signed["address"], facts.deposit.as_str());
-        let text = statement::reserve_proof(LOG, open(&world), side.wallet()).unwrap();
+        let address = ledger.deposit_address(ids);
+        assert_eq!(signed["address"], address.as_str());
+        let text = statement::reserve_proof(LOG, open(&ledger), ids.wallet()).unwrap();
         let signature = signed["signature"].as_str().unwrap();
-        let form = messages(side.network).unwrap();
-        form.check_message(side.network, &facts.deposit, &text, signature).unwrap();
-        if side == LTC {
+        let form = messages(ids.network).unwrap();
+        form.check_message(ids.network, &address, &text, signature).unwrap();
+        if ids == LTC {
             assert_eq!(signed["message"], text);
         } else {
             let typed: Value = serde_json::from_str(signed["message"].as_str().unwrap()).unwrap();
@@ -495,9 +457,9 @@ async fn auditors_get_what_they_need_to_verify_each_wallet() {
 
 #[tokio::test]
 async fn a_client_checks_their_file_with_the_program_or_the_script() {
-    let (book, facts, claims) = written(&[LTC, ETH]).await;
-    let text = own_file(&book, facts, &claims);
-    let paths = with_receipt(&book);
+    let (dir, facts, claims) = written(&[LTC, ETH]).await;
+    let text = own_file(&dir, facts, &claims);
+    let paths = with_receipt(&dir);
     let check = |text: &str| both(&paths, text);
     let ((exit_code, output), (is_accepted, script_output)) = check(&text);
     assert!(
@@ -527,7 +489,7 @@ async fn a_client_checks_their_file_with_the_program_or_the_script() {
         assert!(!is_accepted, "{other}: {script_output}");
     }
     // A receipt that the log has for another entry.
-    let pairs = book.pairs();
+    let pairs = dir.pairs();
     let [_, proof, _] = &paths;
     let index = find(&pairs, "reserves.sealed");
     let other = receipt(&pairs, index - 1, pairs.len(), &[1, 2, 3]).to_string();
@@ -540,19 +502,19 @@ async fn a_client_checks_their_file_with_the_program_or_the_script() {
 /// Otherwise an institution could leave clients out, and give them files that verify.
 #[tokio::test]
 async fn a_file_without_balances_proves_nothing() {
-    let (book, facts, claims) = written(&[LTC, ETH]).await;
-    let text = own_file(&book, facts, &claims);
+    let (dir, facts, claims) = written(&[LTC, ETH]).await;
+    let text = own_file(&dir, facts, &claims);
     let head = format!("{}\n", text.lines().next().unwrap());
-    let ((exit_code, output), (is_accepted, script_output)) = both(&with_receipt(&book), &head);
+    let ((exit_code, output), (is_accepted, script_output)) = both(&with_receipt(&dir), &head);
     assert!(exit_code == code(Fault::BadReserves) && output.contains("no claims"), "{output}");
     assert!(!is_accepted && script_output.contains("no balance of yours"), "{script_output}");
 }
 
 #[tokio::test]
 async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
-    let (book, facts, claims) = written(&[LTC]).await;
-    let text = own_file(&book, facts, &claims);
-    let ((exit_code, output), (is_accepted, script_output)) = both(&with_receipt(&book), &text);
+    let (dir, facts, claims) = written(&[LTC]).await;
+    let text = own_file(&dir, facts, &claims);
+    let ((exit_code, output), (is_accepted, script_output)) = both(&with_receipt(&dir), &text);
     assert!(exit_code == 0 && is_accepted, "{output}{script_output}");
     assert!(output.contains("NOTE wallets held less ethereum-dev/eth than"), "{output}");
     assert!(
@@ -563,15 +525,15 @@ async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
 
 #[tokio::test]
 async fn everybody_checks_hidden_totals_and_clients_are_in_them() {
-    let (book, amounts, claims) = hidden(0).await;
-    let pairs = book.pairs();
-    let folder = book.file("published");
-    let proof = book.file("epoch.receipt");
+    let (dir, amounts, claims) = hidden(0).await;
+    let pairs = dir.pairs();
+    let folder = dir.file("published");
+    let proof = dir.file("epoch.receipt");
     let ranges = folder.join("ranges.txt");
-    let file = book.file("client.jsonl");
+    let file = dir.file("client.jsonl");
     let index = find(&pairs, "reserves.hidden");
     fs::write(&proof, receipt(&pairs, index, pairs.len(), &[1, 2, 3]).to_string()).unwrap();
-    let (_, policy) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
+    let (_, policy) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     let commitments = &amounts.commitments;
     let lines: Vec<String> = amounts.ranges(0).map(Result::unwrap).collect();
     fs::create_dir(&folder).unwrap();
@@ -611,10 +573,10 @@ async fn everybody_checks_hidden_totals_and_clients_are_in_them() {
 #[tokio::test]
 async fn an_auditor_finds_commitments_to_other_totals_than_the_logs() {
     for (more, expected) in [(0, 0), (1, code(Fault::BadReserves))] {
-        let (book, ..) = hidden(more).await;
-        let secret = book.file("secret");
+        let (dir, ..) = hidden(more).await;
+        let secret = dir.file("secret");
         write_private(&secret, &format!("{}\n", Digest(SECRET)));
-        let log = book.log.to_str().unwrap();
+        let log = dir.log.to_str().unwrap();
         let secret = secret.to_str().unwrap();
         let (exit_code, output) = run(&["reserves", "--epoch", "1", log, "--secret", secret]);
         assert_eq!(exit_code, expected, "{output}");

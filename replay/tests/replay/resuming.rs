@@ -3,40 +3,31 @@
 //! `strongroom/<log>/<number>`. A checkpoint of entries that were given up has the old name, and is
 //! refused instead of being reported as a fork. A checkpoint of another log proves nothing either.
 
-use crate::book::{Book, agree, bytes, find, house, live, read, run};
-use crate::witnesses::{cosigned, cosigned_for, policy, policy_for, tree};
-use crate::world::{APPROVERS, ETH, LOG, World};
-use ed25519_dalek::{Signer as _, SigningKey};
+use crate::{entries::find, log_dir::LogDir, run};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::ETH,
+    scenario,
+    witnesses::{cosigned, cosigned_for, witness_policy, witness_policy_for},
+};
 use strongroom_domain::{
-    Bytes, Command, Digest, Head,
-    charter::{LogResumed, PeopleChange, Resumption, ResumptionSignature},
+    Bytes, Command, Digest,
+    charter::{PeopleChange, Resumption},
     proposal::Subject,
-    statement,
+};
+use strongroom_domain_testkit::{
+    builders::rollback_certificate,
+    checkpoints::{log_keys, tree_head},
+    names::{ANN, BEN, CAT, LOG},
 };
 use strongroom_eventlog::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
 use strongroom_replay::Fault;
-use strongroom_store::SqliteAudit;
-use strongroom_store_testkit::BlockingAudit as _;
-
-/// The certificate that the quorum signs. Resumptions with smaller numbers may have been given up.
-fn certificate(world: &World, number: u32, abandoned: Head) -> LogResumed {
-    let resumption = Resumption { log: LOG, number, abandoned, from: world.state.head };
-    let signatures = APPROVERS.map(|person| {
-        let key = SigningKey::from_bytes(&Digest::of(person.0.as_bytes()).0);
-        let text = statement::resumption(&resumption, person);
-        let signature = Bytes(key.sign(text.as_bytes()).to_bytes().to_vec());
-        ResumptionSignature {
-            person,
-            key: Bytes(key.verifying_key().to_bytes().to_vec()),
-            signature,
-        }
-    });
-    LogResumed { resumption, signatures: signatures.into() }
-}
+use strongroom_store::SqliteLog;
+use strongroom_store_testkit::{append_missing, export_bytes};
 
 /// The abandoned history and the resumed one, which are equal up to an entry.
 struct Resumed {
-    book: Book,
+    dir: LogDir,
     abandoned: Vec<Pair>,
     continued: Vec<Pair>,
     /// How many entries both have.
@@ -44,31 +35,22 @@ struct Resumed {
 }
 
 async fn resumed() -> Resumed {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let lost = directory.path().join("lost.db");
-    let mut other = house(&lost);
-    live(&mut other).await;
-    let abandoned_head = other.state.head;
-    drop(other);
-    let mut world = house(&log);
-    world.found().await;
-    world.furnish().await;
-    let common = usize::try_from(world.state.head.position.get()).unwrap();
-    let resumed = certificate(&world, 2, abandoned_head);
-    world.act(Command::ResumeLog(resumed)).await.unwrap();
+    let lost = scenario::sample();
+    let mut ledger = scenario::unfunded();
+    let common = usize::try_from(ledger.state.head.position.get()).unwrap();
+    // Rollback 1 may itself have been abandoned, so numbers can have gaps.
+    let rollback =
+        Resumption { log: LOG, number: 2, abandoned: lost.state.head, from: ledger.state.head };
+    let resumed = rollback_certificate(rollback, &[ANN, BEN, CAT]);
+    ledger.run(Command::ResumeLog(resumed));
     for n in 1..30 {
-        world.see(ETH, n, 5).await.unwrap();
-        world.credit(ETH, n).await.unwrap();
+        ledger.receive(ETH, n, 5);
     }
-    drop(world);
-    let book = Book { directory, log };
-    let mut export = Vec::new();
-    SqliteAudit::open_read_only(&lost).unwrap().export(&mut export).unwrap();
-    let abandoned = read(&export);
-    let continued = book.pairs();
+    let dir = LogDir::new(&ledger).await;
+    let abandoned = lost.entries;
+    let continued = dir.pairs();
     assert_eq!(abandoned[..common], continued[..common]);
-    Resumed { book, abandoned, continued, common }
+    Resumed { dir, abandoned, continued, common }
 }
 
 /// The keys of the test log, under another name.
@@ -81,8 +63,8 @@ impl Resumed {
     /// The result of the auditors' Python script for the log and checkpoint of the last
     /// [`Self::checked`].
     fn checked_by_script(&self) -> (bool, String) {
-        let log = self.book.file("checked.jsonl");
-        let note = self.book.file("checkpoint");
+        let log = self.dir.file("checked.jsonl");
+        let note = self.dir.file("checkpoint");
         crate::python::python(&[&log, std::path::Path::new("--checkpoint"), &note])
     }
 
@@ -95,11 +77,11 @@ impl Resumed {
         policy: &WitnessPolicy,
     ) -> (i32, String) {
         let file = |name: &str, text: &[u8]| {
-            let path = self.book.file(name);
+            let path = self.dir.file(name);
             std::fs::write(&path, text).unwrap();
             path.to_str().unwrap().to_owned()
         };
-        let log = file("checked.jsonl", &bytes(pairs));
+        let log = file("checked.jsonl", &export_bytes(pairs));
         let policy = file("policy", policy.to_string().as_bytes());
         let note = file("checkpoint", note.to_string().as_bytes());
         run(&[command, &log, "--checkpoint", &note, "--policy", &policy])
@@ -108,8 +90,8 @@ impl Resumed {
 
 #[tokio::test]
 async fn a_resumed_log_is_valid_and_shows_its_resumption() {
-    let Resumed { book, abandoned, continued, common } = resumed().await;
-    let log = book.log.to_str().unwrap();
+    let Resumed { dir, abandoned, continued, common } = resumed().await;
+    let log = dir.log.to_str().unwrap();
     for command in ["verify", "chain"] {
         let (code, output) = run(&[command, log]);
         assert_eq!(code, 0, "{output}");
@@ -134,13 +116,14 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
     assert!(output.contains(&format!("origin        strongroom/{LOG}\n")), "{output}");
     let (_, output) = run(&["as-of", &(common + 1).to_string(), log]);
     assert!(output.contains(&format!("origin        strongroom/{LOG}/2\n")), "{output}");
-    let out = book.file("out");
+    let out = dir.file("out");
     assert_eq!(run(&["export", log, "--out", out.to_str().unwrap()]).0, 0);
     let manifest = std::fs::read(out.join("manifest.json")).unwrap();
     let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
     assert_eq!(manifest["origin"], format!("strongroom/{LOG}/2"));
     assert!(crate::python::python(&[&out]).0);
-    let lost = book.file("lost.db");
+    let lost = dir.file("lost.db");
+    append_missing(&SqliteLog::open(&lost).unwrap(), &abandoned).await;
     let (code, output) = run(&["diff", lost.to_str().unwrap(), log]);
     assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
     assert!(output.contains("charter.log-resumed"), "{output}");
@@ -151,17 +134,17 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
 async fn checkpoints_of_abandoned_entries_are_no_fork() {
     let resumed = resumed().await;
     let refused = i32::from(Fault::BadCheckpoint.exit_code());
-    let first = policy();
-    let second = keys(&format!("strongroom/{LOG}/2"));
+    let first = witness_policy();
+    let second = log_keys(LOG, 2);
     for command in ["verify", "chain"] {
         // Checkpoints of the common entries still count.
         for size in [1, resumed.common] {
-            let note = cosigned(tree(&resumed.abandoned[..size]), [1, 2, 3]);
+            let note = cosigned(tree_head(&resumed.abandoned[..size]), [1, 2, 3]);
             let (code, output) = resumed.checked(command, &resumed.continued, &note, &first);
             assert_eq!(code, 0, "{output}");
         }
         for size in [resumed.common + 1, resumed.abandoned.len()] {
-            let note = cosigned(tree(&resumed.abandoned[..size]), [1, 2, 3]);
+            let note = cosigned(tree_head(&resumed.abandoned[..size]), [1, 2, 3]);
             let (code, output) = resumed.checked(command, &resumed.continued, &note, &first);
             assert_eq!(code, refused, "{output}");
             assert!(output.contains(", before resumption 2 in entry"), "{output}");
@@ -171,39 +154,40 @@ async fn checkpoints_of_abandoned_entries_are_no_fork() {
                 resumed.checked(command, &resumed.continued[..=resumed.common], &note, &first);
             assert_eq!(code, refused, "{output}");
         }
-        let note = cosigned_for(&second, tree(&resumed.continued), [1, 2, 3]);
+        let note = cosigned_for(&second, tree_head(&resumed.continued), [1, 2, 3]);
         let (code, output) =
-            resumed.checked(command, &resumed.continued, &note, &policy_for(&second));
+            resumed.checked(command, &resumed.continued, &note, &witness_policy_for(&second));
         assert_eq!(code, 0, "{output}");
         // The abandoned history is reported as such, and a rolled back log as truncated.
-        let note = cosigned_for(&second, tree(&resumed.continued[..resumed.common + 3]), [1, 2, 3]);
+        let note =
+            cosigned_for(&second, tree_head(&resumed.continued[..resumed.common + 3]), [1, 2, 3]);
         let (code, output) =
-            resumed.checked(command, &resumed.abandoned, &note, &policy_for(&second));
+            resumed.checked(command, &resumed.abandoned, &note, &witness_policy_for(&second));
         assert_eq!(code, refused, "{output}");
         assert!(output.contains("this log has no such resumption"), "{output}");
         let (code, output) = resumed.checked(
             command,
             &resumed.continued[..resumed.common],
             &note,
-            &policy_for(&second),
+            &witness_policy_for(&second),
         );
         assert_eq!(code, i32::from(Fault::Truncated.exit_code()), "{output}");
         // A fork after the resumption is reported as a fork.
         let mut other = resumed.continued.clone();
         other.swap_remove(resumed.common + 1);
-        let note = cosigned_for(&second, tree(&other[..resumed.common + 3]), [1, 2, 3]);
+        let note = cosigned_for(&second, tree_head(&other[..resumed.common + 3]), [1, 2, 3]);
         let (code, output) =
-            resumed.checked(command, &resumed.continued, &note, &policy_for(&second));
+            resumed.checked(command, &resumed.continued, &note, &witness_policy_for(&second));
         assert_eq!(code, i32::from(Fault::Forked.exit_code()), "{output}");
     }
 }
 
 #[tokio::test]
 async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     // Nothing was resumed here. Only the functions are needed.
-    let resumed = Resumed { book, abandoned: pairs.clone(), continued: pairs.clone(), common: 0 };
+    let resumed = Resumed { dir, abandoned: pairs.clone(), continued: pairs.clone(), common: 0 };
     let refused = i32::from(Fault::BadCheckpoint.exit_code());
     for (origin, says) in [
         ("strongroom/01a2048e-282a-76e5-89e5-5118db58f112", "use a checkpoint of this log"),
@@ -212,9 +196,10 @@ async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
         let log = keys(origin);
         for size in [1, 8, pairs.len() - 1] {
             // Another log also has other entries, so this tree lacks the first one.
-            let note = cosigned_for(&log, tree(&pairs[1..=size]), [1, 2, 3]);
+            let note = cosigned_for(&log, tree_head(&pairs[1..=size]), [1, 2, 3]);
             for command in ["verify", "chain"] {
-                let (code, output) = resumed.checked(command, &pairs, &note, &policy_for(&log));
+                let (code, output) =
+                    resumed.checked(command, &pairs, &note, &witness_policy_for(&log));
                 assert_eq!(code, refused, "{output}");
                 assert!(output.contains(says), "{says}: {output}");
                 let (is_accepted, output) = resumed.checked_by_script();
@@ -226,28 +211,24 @@ async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
 
 #[tokio::test]
 async fn replaced_keys_sign_for_no_later_entry() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = house(&log);
-    world.found().await;
+    let mut ledger = scenario::genesis_only();
     let origin = KeyName::new(&format!("strongroom/{LOG}/1")).unwrap();
     let new_keys = LogKeys::from_seeds(&origin, &[0xa1; 32], &[0xa2; 32]).unwrap();
     let verifier = new_keys.verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     let change = PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 };
-    agree(&mut world, Subject::People(change)).await;
-    drop(world);
-    let book = Book { directory, log };
-    let pairs = book.pairs();
+    ledger.pass_proposal(Subject::People(change));
+    let dir = LogDir::new(&ledger).await;
+    let pairs = dir.pairs();
     let before = find(&pairs, "charter.people-changed");
-    let renewed = Resumed { book, abandoned: Vec::new(), continued: Vec::new(), common: before };
+    let renewed = Resumed { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
     let check = |keys: &LogKeys, size: usize| {
-        let note = cosigned_for(keys, tree(&pairs[..size]), [1, 2, 3]);
-        let (code, output) = renewed.checked("verify", &pairs, &note, &policy_for(keys));
+        let note = cosigned_for(keys, tree_head(&pairs[..size]), [1, 2, 3]);
+        let (code, output) = renewed.checked("verify", &pairs, &note, &witness_policy_for(keys));
         assert_eq!(renewed.checked_by_script().0, code == 0, "{output}");
         code
     };
-    let old_keys = keys(&format!("strongroom/{LOG}"));
+    let old_keys = log_keys(LOG, 0);
     assert_eq!(check(&old_keys, before), 0);
     assert_eq!(check(&old_keys, before + 1), i32::from(Fault::BadCheckpoint.exit_code()));
     assert_eq!(check(&new_keys, before + 1), 0);

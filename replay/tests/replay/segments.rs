@@ -2,19 +2,21 @@
 //! `manifest.json` has the hashes of all files and is written last, so a folder without one is an
 //! interrupted export. It can be continued, and changes to any file are noticed.
 
-use crate::book::{Book, bytes, run};
+use crate::{log_dir::LogDir, run};
 use std::path::{Path, PathBuf};
+use strongroom_domain_testkit::names::LOG;
 use strongroom_replay::Fault;
+use strongroom_store_testkit::export_bytes;
 
-fn export(book: &Book, to: &str) -> PathBuf {
-    let out = book.file(to);
-    let (code, output) = export_to(book, &out);
+fn export(dir: &LogDir, to: &str) -> PathBuf {
+    let out = dir.file(to);
+    let (code, output) = export_to(dir, &out);
     assert_eq!(code, 0, "{output}");
     out
 }
 
-fn export_to(book: &Book, out: &Path) -> (i32, String) {
-    let log = book.log.to_str().unwrap();
+fn export_to(dir: &LogDir, out: &Path) -> (i32, String) {
+    let log = dir.log.to_str().unwrap();
     let out = out.to_str().unwrap();
     let export = ["export", log, "--out", out, "--segment", "10"];
     let tables: &[&str] = if cfg!(feature = "parquet") { &["--parquet"] } else { &[] };
@@ -35,41 +37,41 @@ fn lines(out: &Path, first: usize) -> PathBuf {
 
 #[tokio::test]
 async fn segments_contain_the_whole_log() {
-    let book = Book::written().await;
-    let out = export(&book, "export");
+    let dir = LogDir::sample().await;
+    let out = export(&dir, "export");
     let (exit_code, output) = verify(&out);
     assert_eq!(exit_code, 0, "{output}");
-    let (_, direct) = run(&["verify", book.log.to_str().unwrap()]);
+    let (_, direct) = run(&["verify", dir.log.to_str().unwrap()]);
     assert_eq!(output, direct);
     let mut exported = Vec::new();
-    for first in (1..=book.pairs().len()).step_by(10) {
+    for first in (1..=dir.pairs().len()).step_by(10) {
         exported.extend(std::fs::read(lines(&out, first)).unwrap());
     }
-    assert_eq!(exported, bytes(&book.pairs()));
-    assert_eq!(run(&["diff", book.log.to_str().unwrap(), out.to_str().unwrap()]).0, 0);
+    assert_eq!(exported, export_bytes(&dir.pairs()));
+    assert_eq!(run(&["diff", dir.log.to_str().unwrap(), out.to_str().unwrap()]).0, 0);
     let manifest = std::fs::read_to_string(out.join("manifest.json")).unwrap();
     let manifest: serde_json::Value = serde_json::from_str(&manifest).unwrap();
-    assert_eq!(manifest["origin"], format!("strongroom/{}", crate::world::LOG));
-    assert_eq!(manifest["tree"]["size"], book.pairs().len());
+    assert_eq!(manifest["origin"], format!("strongroom/{LOG}"));
+    assert_eq!(manifest["tree"]["size"], dir.pairs().len());
     // A finished export is never overwritten.
-    let (exit_code, output) = export_to(&book, &out);
+    let (exit_code, output) = export_to(&dir, &out);
     assert_eq!(exit_code, code(Fault::Unreadable), "{output}");
 }
 
 #[tokio::test]
 async fn an_interrupted_export_can_be_continued() {
-    let book = Book::written().await;
-    let whole = export(&book, "whole");
-    let out = export(&book, "interrupted");
+    let dir = LogDir::sample().await;
+    let whole = export(&dir, "whole");
+    let out = export(&dir, "interrupted");
     let manifest = std::fs::read(out.join("manifest.json")).unwrap();
     // The state after a kill: no manifest, missing segments, and a partial one.
     std::fs::remove_file(out.join("manifest.json")).unwrap();
-    for first in (21..=book.pairs().len()).step_by(10) {
+    for first in (21..=dir.pairs().len()).step_by(10) {
         std::fs::remove_file(lines(&out, first)).unwrap();
     }
     std::fs::write(out.join("entries-000000000021.jsonl.part"), "{\"pos").unwrap();
     assert_eq!(verify(&out).0, code(Fault::BadManifest), "no manifest, no export");
-    let (exit_code, output) = export_to(&book, &out);
+    let (exit_code, output) = export_to(&dir, &out);
     assert_eq!(exit_code, 0, "{output}");
     assert_eq!(std::fs::read(out.join("manifest.json")).unwrap(), manifest);
     assert_eq!(verify(&out).1, verify(&whole).1);
@@ -78,15 +80,15 @@ async fn an_interrupted_export_can_be_continued() {
     let mut other = std::fs::read(lines(&out, 11)).unwrap();
     other[20] ^= 1;
     std::fs::write(lines(&out, 11), other).unwrap();
-    let (exit_code, output) = export_to(&book, &out);
+    let (exit_code, output) = export_to(&dir, &out);
     assert_eq!(exit_code, code(Fault::Unreadable), "{output}");
     assert!(output.contains("the segment doesn't match the log"), "{output}");
 }
 
 #[tokio::test]
 async fn changed_segments_and_manifests_are_noticed() {
-    let book = Book::written().await;
-    let out = export(&book, "export");
+    let dir = LogDir::sample().await;
+    let out = export(&dir, "export");
     // Changes a file, verifies the export, and restores the file.
     let expect_fault = |path: &Path, changed: &[u8], expected: &[Fault]| {
         let before = std::fs::read(path).unwrap();
@@ -120,7 +122,7 @@ async fn changed_segments_and_manifests_are_noticed() {
     }
     let manifest = out.join("manifest.json");
     let text = std::fs::read_to_string(&manifest).unwrap();
-    let count = book.pairs().len();
+    let count = dir.pairs().len();
     for (from, to) in [
         ("\"first\": 11", "\"first\": 12"),
         ("strongroom-export/1", "strongroom-export/2"),
@@ -147,9 +149,10 @@ async fn changed_segments_and_manifests_are_noticed() {
 async fn parquet_files_have_a_row_for_each_event() {
     use parquet::file::reader::{FileReader as _, SerializedFileReader};
     use parquet::record::RowAccessor as _;
-    let book = Book::written().await;
-    let out = export(&book, "export");
-    let pairs = book.pairs();
+    use strongroom_domain_testkit::ledger::decode_entry;
+    let dir = LogDir::sample().await;
+    let out = export(&dir, "export");
+    let pairs = dir.pairs();
     let mut rows = Vec::new();
     for first in (1..=pairs.len()).step_by(10) {
         let file = std::fs::File::open(out.join(format!("entries-{first:012}.parquet"))).unwrap();
@@ -160,7 +163,7 @@ async fn parquet_files_have_a_row_for_each_event() {
     let mut rows = rows.iter();
     for pair in &pairs {
         let entry = strongroom_eventlog::Entry::parse(&pair.entry).unwrap();
-        let recorded = crate::book::recorded(pair);
+        let recorded = decode_entry(pair);
         for recorded_event in recorded.each() {
             let row = rows.next().unwrap();
             let numbers = [0, 1].map(|column| row.get_long(column).unwrap());
@@ -185,7 +188,7 @@ async fn parquet_files_have_a_row_for_each_event() {
 
 #[tokio::test]
 async fn standard_input_is_a_source() {
-    let book = Book::written().await;
+    let dir = LogDir::sample().await;
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_strongroom-replay"))
         .args(["chain", "-"])
         .stdin(std::process::Stdio::piped())
@@ -193,7 +196,7 @@ async fn standard_input_is_a_source() {
         .spawn()
         .unwrap();
     let mut input = program.stdin.take().unwrap();
-    std::io::Write::write_all(&mut input, &bytes(&book.pairs())).unwrap();
+    std::io::Write::write_all(&mut input, &export_bytes(&dir.pairs())).unwrap();
     drop(input);
     let done = program.wait_with_output().unwrap();
     let output = String::from_utf8(done.stdout).unwrap();

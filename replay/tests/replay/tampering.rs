@@ -1,13 +1,18 @@
 //! Each entry has the hash of the one before, so a changed log breaks its own hashes, and the fault
 //! says how. No entry follows the last one. So a log can't show that its end was cut off or replaced,
-//! unless the auditor has noted its head before: [`Book::judged`] pins that.
+//! unless the auditor has noted its head before: [`LogDir::judged`] pins that.
 
-use crate::book::{Book, bytes, head, read, rechained, reworded, run};
+use crate::{
+    entries::{find, head, read, rechained, reworded},
+    log_dir::LogDir,
+    run,
+};
 use std::io::Cursor;
+use strongroom_chains_testkit::scenario;
+use strongroom_domain_testkit::TestLedger;
 use strongroom_eventlog::{export::Pair, leaf_hash};
 use strongroom_replay::{Expected, Fault, Source, Verifier, verify};
-use strongroom_store::SqliteAudit;
-use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_store_testkit::export_bytes;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
@@ -15,13 +20,13 @@ fn code(fault: Fault) -> i32 {
 
 #[tokio::test]
 async fn a_complete_log_has_no_fault_as_a_file_or_as_an_export() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let (code, output) = run(&["verify", book.log.to_str().unwrap()]);
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let (code, output) = run(&["verify", dir.log.to_str().unwrap()]);
     assert_eq!(code, 0, "{output}");
     assert!(output.contains("OK every entry"), "{output}");
     assert!(output.contains("ethereum-dev/eth  debits"), "{output}");
-    let (code, output) = book.judged(&pairs);
+    let (code, output) = dir.judged(&pairs);
     assert_eq!(code, 0, "{output}");
     let head = head(&pairs);
     assert!(output.contains(&format!("head          {}:{}", head.position, head.leaf)), "{output}");
@@ -29,14 +34,12 @@ async fn a_complete_log_has_no_fault_as_a_file_or_as_an_export() {
 
 #[tokio::test]
 async fn a_log_is_verified_while_a_server_writes_it() {
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log.db");
-    let mut world = crate::book::house(&log);
-    crate::book::live(&mut world).await;
-    let (code, output) = run(&["verify", log.to_str().unwrap(), "--json"]);
+    let dir = LogDir::new(&TestLedger::empty()).await;
+    let writer = dir.update(&scenario::sample()).await;
+    let (code, output) = run(&["verify", dir.log.to_str().unwrap(), "--json"]);
     assert_eq!(code, 0, "{output}");
     assert!(output.contains(r#""verdict":"ok""#), "{output}");
-    drop(world);
+    drop(writer);
 }
 
 /// Verifies the rest of an export in this process, because starting the program so often would take
@@ -49,18 +52,18 @@ fn fault(before: &Verifier, rest: Vec<u8>) -> Option<Fault> {
 /// Changes each byte of the file in turn.
 #[tokio::test]
 async fn every_changed_byte_is_noticed() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     let genesis = Some(leaf_hash(&pairs[0].entry));
     let head = Some(head(&pairs));
     let expected = Expected { genesis, head, seen: None };
     let mut before = Verifier::new(expected);
-    assert_eq!(fault(&before, bytes(&pairs)), None);
+    assert_eq!(fault(&before, export_bytes(&pairs)), None);
     let mut counts = std::collections::BTreeMap::new();
     let mut bits = [1_u8, 0x20, 0x80].into_iter().cycle();
     for (number, pair) in pairs.iter().enumerate() {
         // Verifies only the changed entry and the following ones.
-        let rest = bytes(&pairs[number..]);
+        let rest = export_bytes(&pairs[number..]);
         let length = pair.entry.len() + pair.payload.len() + 2;
         for place in 0..length {
             let mut changed = rest.clone();
@@ -92,9 +95,9 @@ async fn every_changed_byte_is_noticed() {
 /// hash of the original, so it tells.
 #[tokio::test]
 async fn only_the_next_entry_confirms_an_unknown_version() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let index = crate::book::find(&pairs, "deposit.seen");
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let index = find(&pairs, "deposit.seen");
     for (from, to) in [
         ("deposit.seen", "deposit.teen"),
         ("see-deposit", "sea-deposit"),
@@ -102,13 +105,13 @@ async fn only_the_next_entry_confirms_an_unknown_version() {
     ] {
         let mut changed = pairs.clone();
         changed[index] = reworded(&pairs[index], from, to);
-        let (exit_code, output) = book.judged_unpinned(&changed);
+        let (exit_code, output) = dir.judged_unpinned(&changed);
         assert_eq!(exit_code, code(Fault::Altered), "{output}");
         let position = index + 1;
         assert!(output.contains(&format!("entry {position} has leaf")), "{output}");
         assert!(output.contains("it was changed"), "{output}");
         // Without a next entry, nothing tells.
-        let (exit_code, output) = book.judged_unpinned(&changed[..=index]);
+        let (exit_code, output) = dir.judged_unpinned(&changed[..=index]);
         assert!(
             [Fault::UnknownVersion, Fault::Malformed].map(code).contains(&exit_code),
             "{output}"
@@ -119,7 +122,7 @@ async fn only_the_next_entry_confirms_an_unknown_version() {
 /// Somebody with the server's file can drop its triggers.
 #[tokio::test]
 async fn changes_to_the_servers_file_are_noticed() {
-    let book = Book::written().await;
+    let dir = LogDir::sample().await;
     let moved = "UPDATE entries SET position = position + 1000000 WHERE position > 20;
                  UPDATE entries SET position = position - 999999 WHERE position > 1000000;";
     let swapped = "CREATE TEMP TABLE two AS SELECT * FROM entries WHERE position IN (20, 21);
@@ -149,8 +152,8 @@ async fn changes_to_the_servers_file_are_noticed() {
         (swapped, Fault::OutOfOrder),
     ];
     for (sql, expected) in changes {
-        let copy = book.file("copy.db");
-        std::fs::copy(&book.log, &copy).unwrap();
+        let copy = dir.file("copy.db");
+        std::fs::copy(&dir.log, &copy).unwrap();
         let db = rusqlite::Connection::open(&copy).unwrap();
         db.execute_batch("DROP TRIGGER entries_stay; DROP TRIGGER entries_remain;").unwrap();
         db.execute_batch(sql).unwrap();
@@ -162,12 +165,12 @@ async fn changes_to_the_servers_file_are_noticed() {
 
 #[tokio::test]
 async fn a_dropped_entry_is_missing() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     for gone in [0, 1, pairs.len() / 2, pairs.len() - 2] {
         let mut fewer = pairs.clone();
         fewer.remove(gone);
-        let (exit_code, output) = book.judged(&fewer);
+        let (exit_code, output) = dir.judged(&fewer);
         assert_eq!(exit_code, code(Fault::Missing), "{output}");
         assert!(output.contains(&format!("entry {} is missing", gone + 1)), "{output}");
     }
@@ -175,24 +178,24 @@ async fn a_dropped_entry_is_missing() {
 
 #[tokio::test]
 async fn a_doubled_entry_is_repeated() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     for (from, to) in [(0, 1), (10, 11), (10, pairs.len()), (pairs.len() - 1, pairs.len())] {
         let mut more = pairs.clone();
         more.insert(to, pairs[from].clone());
-        let (exit_code, output) = book.judged(&more);
+        let (exit_code, output) = dir.judged(&more);
         assert_eq!(exit_code, code(Fault::Repeated), "{output}");
     }
 }
 
 #[tokio::test]
 async fn swapped_entries_are_out_of_order() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     for (first, other) in [(0, 1), (10, 11), (5, pairs.len() - 1)] {
         let mut swapped = pairs.clone();
         swapped.swap(first, other);
-        let (exit_code, output) = book.judged(&swapped);
+        let (exit_code, output) = dir.judged(&swapped);
         assert_eq!(exit_code, code(Fault::OutOfOrder), "{output}");
         let says = format!("entry {} stands where entry {} belongs", other + 1, first + 1);
         assert!(output.contains(&says), "{output}");
@@ -202,12 +205,12 @@ async fn swapped_entries_are_out_of_order() {
 /// Drops and repeats every entry, swaps it with the next, and truncates the log at every place.
 #[tokio::test]
 async fn every_dropped_repeated_and_swapped_entry_is_located() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     let genesis = Some(leaf_hash(&pairs[0].entry));
     let pinned = Some(head(&pairs));
     let before = Verifier::new(Expected { genesis, head: pinned, seen: None });
-    let judged = |pairs: &[Pair]| fault(&before, bytes(pairs));
+    let judged = |pairs: &[Pair]| fault(&before, export_bytes(pairs));
     assert_eq!(judged(&pairs), None);
     let last = pairs.len() - 1;
     for at in 0..pairs.len() {
@@ -229,13 +232,13 @@ async fn every_dropped_repeated_and_swapped_entry_is_located() {
 
 #[tokio::test]
 async fn a_log_that_was_cut_off_is_truncated() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let (exit_code, output) = book.judged(&pairs[..pairs.len() - 1]);
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let (exit_code, output) = dir.judged(&pairs[..pairs.len() - 1]);
     assert_eq!(exit_code, code(Fault::Truncated), "{output}");
     assert!(output.contains(&format!("the log ends at entry {}", pairs.len() - 1)), "{output}");
-    let file = book.file("cut.jsonl");
-    let whole = bytes(&pairs);
+    let file = dir.file("cut.jsonl");
+    let whole = export_bytes(&pairs);
     for gone in [1, 2, 300, whole.len() / 2] {
         std::fs::write(&file, &whole[..whole.len() - gone]).unwrap();
         let (exit_code, output) = run(&["verify", file.to_str().unwrap()]);
@@ -248,63 +251,56 @@ async fn a_log_that_was_cut_off_is_truncated() {
 /// A log can't prove that it is complete. That is what `--expect-head` and checkpoints are for.
 #[tokio::test]
 async fn a_truncation_between_entries_needs_a_pinned_head() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let (exit_code, output) = book.judged_unpinned(&pairs[..pairs.len() - 1]);
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let (exit_code, output) = dir.judged_unpinned(&pairs[..pairs.len() - 1]);
     assert_eq!(exit_code, 0, "{output}");
     assert!(output.contains("NOTE without --expect-head"), "{output}");
 }
 
 #[tokio::test]
 async fn another_log_has_another_genesis() {
-    let book = Book::written().await;
-    let other = book.file("other.db");
-    let mut world = crate::book::house(&other);
-    world.wait(1);
-    crate::book::live(&mut world).await;
-    drop(world);
-    let mut pairs = Vec::new();
-    SqliteAudit::open_read_only(&other).unwrap().export(&mut pairs).unwrap();
-    let pairs = read(&pairs);
-    let (exit_code, output) = book.judged(&pairs);
+    let dir = LogDir::sample().await;
+    let pairs = scenario::rewritten_sample().entries;
+    let (exit_code, output) = dir.judged(&pairs);
     assert_eq!(exit_code, code(Fault::OtherGenesis), "{output}");
-    assert_eq!(book.judged_unpinned(&pairs).0, 0, "it is whole in itself");
+    assert_eq!(dir.judged_unpinned(&pairs).0, 0, "it is whole in itself");
 }
 
 /// An approval names the entry that opened its proposal, and through it all entries before.
 #[tokio::test]
 async fn approvals_are_invalid_in_a_log_with_another_beginning() {
-    let book = Book::written().await;
-    let mut pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let mut pairs = dir.pairs();
     let entry = String::from_utf8(pairs[0].entry.clone()).unwrap();
     pairs[0].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
-    let (exit_code, output) = book.judged_unpinned(&rechained(&pairs));
+    let (exit_code, output) = dir.judged_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::BadSignature), "{output}");
     assert!(output.contains("approval-signature"), "{output}");
 }
 
 #[tokio::test]
 async fn a_rewritten_end_is_not_the_pinned_head() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     let mut other = pairs.clone();
     let last = other.len() - 1;
     let entry = String::from_utf8(other[last].entry.clone()).unwrap();
     other[last].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
-    let (exit_code, output) = book.judged(&other);
+    let (exit_code, output) = dir.judged(&other);
     assert_eq!(exit_code, code(Fault::OtherHead), "{output}");
-    assert_eq!(book.judged_unpinned(&other).0, 0, "nothing in the log itself tells");
+    assert_eq!(dir.judged_unpinned(&other).0, 0, "nothing in the log itself tells");
 }
 
 #[tokio::test]
 async fn other_files_are_unreadable_or_malformed() {
-    let book = Book::written().await;
-    let missing = book.file("nothing.db");
+    let dir = LogDir::sample().await;
+    let missing = dir.file("nothing.db");
     assert_eq!(run(&["verify", missing.to_str().unwrap()]).0, code(Fault::Unreadable));
-    let text = book.file("notes.txt");
+    let text = dir.file("notes.txt");
     std::fs::write(&text, "not a log\nat all\n").unwrap();
     assert_eq!(run(&["verify", text.to_str().unwrap()]).0, code(Fault::Malformed));
-    let other = book.file("other.db");
+    let other = dir.file("other.db");
     rusqlite::Connection::open(&other).unwrap().execute_batch("CREATE TABLE t (a)").unwrap();
     assert_eq!(run(&["verify", other.to_str().unwrap()]).0, code(Fault::Unreadable));
     assert_eq!(run(&["verify"]).0, 2);
@@ -329,7 +325,7 @@ fn every_fault_has_its_own_exit_code_in_the_help_and_manual() {
 
 #[tokio::test]
 async fn an_export_of_an_export_is_the_same() {
-    let book = Book::written().await;
-    let pairs: Vec<Pair> = read(&bytes(&book.pairs()));
-    assert_eq!(bytes(&pairs), bytes(&book.pairs()));
+    let dir = LogDir::sample().await;
+    let pairs: Vec<Pair> = read(&export_bytes(&dir.pairs()));
+    assert_eq!(export_bytes(&pairs), export_bytes(&dir.pairs()));
 }

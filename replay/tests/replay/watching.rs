@@ -2,12 +2,19 @@
 //! checkpoint, the size `old` that the witness should have seen last, and a proof that the checkpoint
 //! continues that. The witness answers 409 if it has seen another size, and 422 if the proof is wrong.
 
-use crate::book::{Book, run};
-use crate::witnesses::{path as audit_path, policy, request, root, signed, tree};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use crate::{
+    log_dir::LogDir,
+    proofs::{path as audit_path, request, root, signed},
+    run,
+};
+use std::{
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+use strongroom_chains_testkit::witnesses::witness_policy;
+use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{
     AddCheckpoint, Digest, NoteSignature, TreeHead, VerifierKey, export::Pair, leaf_hash,
 };
@@ -30,7 +37,7 @@ impl Drop for Served {
 
 fn served(folder: &Path) -> Served {
     let path = |name: &str| folder.join(name).to_str().unwrap().to_owned();
-    std::fs::write(path("logs"), policy().to_string()).unwrap();
+    std::fs::write(path("logs"), witness_policy().to_string()).unwrap();
     let mut program = Command::new(env!("CARGO_BIN_EXE_strongroom-replay"))
         .args(["witness", "serve", "--key", &path("key"), "--state", &path("state")])
         .args(["--log-policy", &path("logs"), "--listen", "127.0.0.1:0"])
@@ -86,10 +93,10 @@ fn leaves(pairs: &[Pair]) -> Vec<Digest> {
 
 #[tokio::test]
 async fn a_witness_cosigns_only_what_continues_what_it_saw() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     let leaves = leaves(&pairs);
-    let folder = book.directory.path();
+    let folder = dir.path();
     let key = folder.join("key");
     let init = ["witness", "init", "--key", key.to_str().unwrap(), "--name", "regulator.example/w"];
     let (code, public) = run(&init);
@@ -99,24 +106,25 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(run(&init).0, UNREADABLE, "a key is never made over");
 
     let witness = served(folder);
-    let hash = strongroom_eventlog::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
+    let hash =
+        strongroom_eventlog::Digest::of(witness_policy().logs()[0].origin().as_str().as_bytes());
     let monitored = format!("/{hash}/checkpoint");
     assert_eq!(witness.ask("GET", &monitored, "").0, 404, "nothing was cosigned");
-    let first = tree(&pairs[..10]);
+    let first = tree_head(&pairs[..10]);
     let (status, _, lines) = witness.add(0, Vec::new(), first);
     assert_eq!(status, 200, "{lines}");
     let lines = NoteSignature::parse_lines(&lines).unwrap();
     let note = signed(first);
     assert!(public.verify(note.text(), &lines[0]).unwrap() > 0, "with its own time");
     // A conflict's answer contains the size that the witness has seen.
-    let (status, head, body) = witness.add(0, Vec::new(), tree(&pairs));
+    let (status, head, body) = witness.add(0, Vec::new(), tree_head(&pairs));
     assert_eq!((status, body.as_str()), (409, "10\n"));
     assert!(head.contains("content-type: text/x.tlog.size"), "{head}");
     // The proof must be there and valid.
     let proof = consistency(&leaves, 10, true);
-    assert_eq!(witness.add(10, Vec::new(), tree(&pairs)).0, 422);
-    assert_eq!(witness.add(10, audit_path(&leaves, 3), tree(&pairs)).0, 422);
-    let forged = TreeHead { root: Digest::ZERO, ..tree(&pairs) };
+    assert_eq!(witness.add(10, Vec::new(), tree_head(&pairs)).0, 422);
+    assert_eq!(witness.add(10, audit_path(&leaves, 3), tree_head(&pairs)).0, 422);
+    let forged = TreeHead { root: Digest::ZERO, ..tree_head(&pairs) };
     assert_eq!(witness.add(10, proof.clone(), forged).0, 422);
     assert_eq!(witness.add(10, Vec::new(), TreeHead { root: Digest::ZERO, ..first }).0, 422);
     assert_eq!(witness.add(11, Vec::new(), first).0, 400);
@@ -137,11 +145,11 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     let other = TreeHead { root: Digest::ZERO, ..first };
     assert_eq!(witness.add(10, Vec::new(), other).0, 422);
     assert_eq!(witness.add(0, Vec::new(), other).0, 409);
-    assert_eq!(witness.add(10, proof, tree(&pairs)).0, 200);
+    assert_eq!(witness.add(10, proof, tree_head(&pairs)).0, 200);
     let (status, _, shown) = witness.ask("GET", &monitored, "");
     assert_eq!(status, 200);
     let shown: strongroom_eventlog::Note = shown.parse().unwrap();
-    assert_eq!(policy().logs()[0].verify(&shown).unwrap().head(), tree(&pairs));
+    assert_eq!(witness_policy().logs()[0].verify(&shown).unwrap().head(), tree_head(&pairs));
     assert!(public.signed(&shown).unwrap().is_some());
 
     // Malformed requests, and logs that it doesn't watch.
@@ -162,12 +170,12 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
 /// SIGTERM, as service managers send it.
 #[tokio::test]
 async fn a_witness_stops_cleanly_on_sigterm() {
-    let book = Book::written().await;
-    let folder = book.directory.path();
+    let dir = LogDir::sample().await;
+    let folder = dir.path();
     let key = folder.join("key");
     assert_eq!(run(&["witness", "init", "--key", key.to_str().unwrap(), "--name", "w"]).0, 0);
     let mut witness = served(folder);
-    let head = tree(&book.pairs());
+    let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     let told = Command::new("kill").arg(witness.program.id().to_string()).status().unwrap();
     assert!(told.success());
@@ -192,16 +200,17 @@ fn a_witness_refuses_a_folder_that_others_can_write() {
 /// A witness refuses to start if its stored checkpoint is damaged.
 #[tokio::test]
 async fn a_damaged_checkpoint_file_is_an_error() {
-    let book = Book::written().await;
-    let folder = book.directory.path();
+    let dir = LogDir::sample().await;
+    let folder = dir.path();
     let key = folder.join("key");
     let init = ["witness", "init", "--key", key.to_str().unwrap(), "--name", "w", "--algorithm"];
     assert_eq!(run(&[init.as_slice(), &["ed25519"]].concat()).0, 0);
     let witness = served(folder);
-    let head = tree(&book.pairs());
+    let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     drop(witness);
-    let hash = strongroom_eventlog::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
+    let hash =
+        strongroom_eventlog::Digest::of(witness_policy().logs()[0].origin().as_str().as_bytes());
     let memory = folder.join(format!("state/{hash}.checkpoint"));
     let text = std::fs::read_to_string(&memory).unwrap();
     let size = format!("\n{}\n", head.size);

@@ -1,14 +1,24 @@
 //! A log that was cut off, rolled back or written anew is valid in itself. Only a checkpoint shows it:
 //! witnesses have cosigned the root of the true log, and a witness never cosigns two histories.
 
-use crate::book::{Book, bytes, house, live, read, run};
-use crate::witnesses::{cosigned, files, key, path, policy, request, signed, tree};
+use crate::{
+    entries::find,
+    log_dir::LogDir,
+    proofs::{files, path, request, signed},
+    run,
+};
 use std::path::Path;
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::ETH,
+    scenario,
+    witnesses::{cosigned, witness_key, witness_policy},
+};
+use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{AddCheckpoint, Note, Receipt, TreeHead, export::Pair, leaf_hash};
 use strongroom_replay::{Fault, Witness, read_policy, read_receipt};
 use strongroom_secrets::hd::check_words;
-use strongroom_store::SqliteAudit;
-use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_store_testkit::export_bytes;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
@@ -21,25 +31,13 @@ fn verified(source: &Path, folder: &Path, note: &Note) -> (i32, String) {
     run(&["verify", source, "--checkpoint", checkpoint, "--policy", policy.to_str().unwrap()])
 }
 
-/// The same institution, founded a moment later: a different valid history with the same keys.
-async fn rewritten(book: &Book) -> Vec<Pair> {
-    let other = book.file("rewritten.db");
-    let mut world = house(&other);
-    world.wait(1);
-    live(&mut world).await;
-    drop(world);
-    let mut export = Vec::new();
-    SqliteAudit::open_read_only(&other).unwrap().export(&mut export).unwrap();
-    read(&export)
-}
-
 #[tokio::test]
 async fn a_log_matches_its_checkpoints() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     for size in [1, 2, 30, pairs.len()] {
-        let note = cosigned(tree(&pairs[..size]), [1, 2, 4]);
-        let (exit_code, output) = verified(&book.log, book.directory.path(), &note);
+        let note = cosigned(tree_head(&pairs[..size]), [1, 2, 4]);
+        let (exit_code, output) = verified(&dir.log, dir.path(), &note);
         assert_eq!(exit_code, 0, "{output}");
         assert!(!output.contains("NOTE"), "{output}");
         assert!(output.contains(&format!("tree          {}:", pairs.len())), "{output}");
@@ -48,48 +46,43 @@ async fn a_log_matches_its_checkpoints() {
 
 #[tokio::test]
 async fn a_truncated_or_rolled_back_log_falls_short_of_the_checkpoint() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let note = cosigned(tree(&pairs), [1, 2, 3]);
-    let file = book.file("cut.jsonl");
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let note = cosigned(tree_head(&pairs), [1, 2, 3]);
+    let file = dir.file("cut.jsonl");
     for left in 1..pairs.len() {
-        std::fs::write(&file, bytes(&pairs[..left])).unwrap();
-        let (exit_code, output) = verified(&file, book.directory.path(), &note);
+        std::fs::write(&file, export_bytes(&pairs[..left])).unwrap();
+        let (exit_code, output) = verified(&file, dir.path(), &note);
         assert_eq!(exit_code, code(Fault::Truncated), "{output}");
     }
     // A server's file from before its last appends is complete in itself.
-    let folder = tempfile::tempdir().unwrap();
-    let log = folder.path().join("log.db");
-    let backup = folder.path().join("backup.db");
-    let mut world = house(&log);
-    world.found().await;
-    world.furnish().await;
-    let db = rusqlite::Connection::open(&log).unwrap();
+    let mut ledger = scenario::unfunded();
+    let dir = LogDir::new(&ledger).await;
+    let backup = dir.file("backup.db");
+    let db = rusqlite::Connection::open(&dir.log).unwrap();
     db.execute("VACUUM INTO ?1", [backup.to_str().unwrap()]).unwrap();
     drop(db);
-    world.see(crate::world::ETH, 1, 5).await.unwrap();
-    drop(world);
-    let mut export = Vec::new();
-    SqliteAudit::open_read_only(&log).unwrap().export(&mut export).unwrap();
-    let note = cosigned(tree(&read(&export)), [2, 3, 4]);
-    assert_eq!(verified(&log, folder.path(), &note).0, 0);
+    ledger.see_deposit(ETH, 1, 5).unwrap();
+    dir.update(&ledger).await;
+    let note = cosigned(tree_head(&ledger.entries), [2, 3, 4]);
+    assert_eq!(verified(&dir.log, dir.path(), &note).0, 0);
     assert_eq!(run(&["verify", backup.to_str().unwrap()]).0, 0, "nothing in it tells");
-    let (exit_code, output) = verified(&backup, folder.path(), &note);
+    let (exit_code, output) = verified(&backup, dir.path(), &note);
     assert_eq!(exit_code, code(Fault::Truncated), "{output}");
     assert!(output.contains("it was truncated or rolled back"), "{output}");
 }
 
 #[tokio::test]
 async fn a_rewritten_log_is_reported_as_a_fork() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let other = rewritten(&book).await;
-    let file = book.file("rewritten.jsonl");
-    std::fs::write(&file, bytes(&other)).unwrap();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let other = scenario::rewritten_sample().entries;
+    let file = dir.file("rewritten.jsonl");
+    std::fs::write(&file, export_bytes(&other)).unwrap();
     assert_eq!(run(&["verify", file.to_str().unwrap()]).0, 0, "it is lawful in itself");
     for size in [1, 17, pairs.len()] {
-        let note = cosigned(tree(&pairs[..size]), [1, 2, 3]);
-        let (exit_code, output) = verified(&file, book.directory.path(), &note);
+        let note = cosigned(tree_head(&pairs[..size]), [1, 2, 3]);
+        let (exit_code, output) = verified(&file, dir.path(), &note);
         assert_eq!(exit_code, code(Fault::Forked), "{output}");
     }
     // It is also noticed if only the last entry differs.
@@ -97,12 +90,11 @@ async fn a_rewritten_log_is_reported_as_a_fork() {
     let entry = String::from_utf8(last.pop().unwrap().entry).unwrap();
     let entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
     last.push(Pair { entry, payload: pairs.last().unwrap().payload.clone() });
-    std::fs::write(&file, bytes(&last)).unwrap();
-    let (exit_code, output) =
-        verified(&file, book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
+    std::fs::write(&file, export_bytes(&last)).unwrap();
+    let (exit_code, output) = verified(&file, dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     assert_eq!(exit_code, code(Fault::Forked), "{output}");
-    let (_, policy) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
-    let checkpoint = book.file("checkpoint");
+    let (_, policy) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
+    let checkpoint = dir.file("checkpoint");
     let checkpoint = checkpoint.to_str().unwrap();
     let policy = policy.to_str().unwrap();
     let arguments = ["--checkpoint", checkpoint, "--policy", policy];
@@ -113,10 +105,10 @@ async fn a_rewritten_log_is_reported_as_a_fork() {
 
 #[tokio::test]
 async fn checkpoints_without_enough_valid_signatures_are_refused() {
-    let book = Book::written().await;
-    let head = tree(&book.pairs());
+    let dir = LogDir::sample().await;
+    let head = tree_head(&dir.pairs());
     let refused = |note: &Note, says: &str| {
-        let (exit_code, output) = verified(&book.log, book.directory.path(), note);
+        let (exit_code, output) = verified(&dir.log, dir.path(), note);
         assert_eq!(exit_code, code(Fault::BadCheckpoint), "{output}");
         assert!(output.contains(says), "{says}: {output}");
     };
@@ -134,9 +126,9 @@ async fn checkpoints_without_enough_valid_signatures_are_refused() {
     let bigger =
         whole.replacen(&format!("\n{}\n", head.size), &format!("\n{}\n", head.size + 1), 1);
     refused(&bigger.parse().unwrap(), "signature");
-    let (checkpoint, policy) = files(book.directory.path(), &cosigned(head, [1, 2, 3]));
+    let (checkpoint, policy) = files(dir.path(), &cosigned(head, [1, 2, 3]));
     std::fs::write(&checkpoint, "no note").unwrap();
-    let arguments = ["verify", book.log.to_str().unwrap(), "--checkpoint"];
+    let arguments = ["verify", dir.log.to_str().unwrap(), "--checkpoint"];
     let rest = [checkpoint.to_str().unwrap(), "--policy", policy.to_str().unwrap()];
     let (exit_code, output) = run(&[arguments.as_slice(), &rest].concat());
     assert_eq!(exit_code, code(Fault::BadCheckpoint), "{output}");
@@ -145,33 +137,33 @@ async fn checkpoints_without_enough_valid_signatures_are_refused() {
 
 #[tokio::test]
 async fn the_policy_command_prints_the_charters_witnesses() {
-    let book = Book::written().await;
-    let (exit_code, output) = run(&["policy", book.log.to_str().unwrap()]);
+    let dir = LogDir::sample().await;
+    let (exit_code, output) = run(&["policy", dir.log.to_str().unwrap()]);
     assert_eq!(exit_code, 0, "{output}");
     assert!(output.contains("NOTE without --genesis"), "{output}");
     let text: String = output
         .lines()
         .filter(|line| !line.starts_with("NOTE"))
         .fold(String::new(), |text, line| text + line + "\n");
-    assert_eq!(text, policy().to_string());
+    assert_eq!(text, witness_policy().to_string());
 }
 
 /// Two witnesses with different histories: neither history has enough cosignatures.
 #[tokio::test]
 async fn a_forked_log_gets_no_majority_of_witnesses() {
-    let book = Book::written().await;
-    let original = book.pairs();
-    let fork = rewritten(&book).await;
+    let dir = LogDir::sample().await;
+    let original = dir.pairs();
+    let fork = scenario::rewritten_sample().entries;
     let watch = |n: u8| {
-        let folder = book.file(&format!("witness-{n}"));
+        let folder = dir.file(&format!("witness-{n}"));
         std::fs::create_dir_all(&folder).unwrap();
-        Witness::open(&folder, key(n), &policy()).unwrap()
+        Witness::open(&folder, witness_key(n), &witness_policy()).unwrap()
     };
     let first = watch(1);
     let second = watch(2);
     let shown = |watch: &Witness, head| watch.add_checkpoint(&request(head).to_string());
-    let cut = tree(&original[..20]);
-    let other = tree(&fork[..20]);
+    let cut = tree_head(&original[..20]);
+    let other = tree_head(&fork[..20]);
     assert_eq!(shown(&first, cut).status, 200);
     assert_eq!(shown(&second, other).status, 200);
     // Neither witness accepts what the other saw, at this or a later size.
@@ -180,15 +172,17 @@ async fn a_forked_log_gets_no_majority_of_witnesses() {
         watch.add_checkpoint(&request.to_string()).status
     };
     assert_eq!((crossed(&first, other), crossed(&second, cut)), (422, 422));
-    assert_eq!((crossed(&first, tree(&fork)), crossed(&second, tree(&original))), (422, 422));
+    assert_eq!(
+        (crossed(&first, tree_head(&fork)), crossed(&second, tree_head(&original))),
+        (422, 422)
+    );
     assert_eq!(shown(&first, other).status, 409, "not from the beginning either");
     // The request that proves the fork is kept.
-    let evidence = std::fs::read_dir(book.file("witness-1/evidence")).unwrap().count();
+    let evidence = std::fs::read_dir(dir.file("witness-1/evidence")).unwrap().count();
     assert_eq!(evidence, 2);
     // One witness is no majority of four.
     for (head, witness) in [(cut, 1), (other, 2)] {
-        let (exit_code, output) =
-            verified(&book.log, book.directory.path(), &cosigned(head, [witness]));
+        let (exit_code, output) = verified(&dir.log, dir.path(), &cosigned(head, [witness]));
         assert_eq!(exit_code, code(Fault::BadCheckpoint), "{output}");
     }
 }
@@ -196,25 +190,25 @@ async fn a_forked_log_gets_no_majority_of_witnesses() {
 /// Custodians compare it with the screen of an offline signer.
 #[tokio::test]
 async fn a_witness_says_what_it_cosigned_last() {
-    let book = Book::written().await;
-    let folder = book.file("witness");
+    let dir = LogDir::sample().await;
+    let folder = dir.file("witness");
     std::fs::create_dir_all(&folder).unwrap();
-    let head = tree(&book.pairs()[..20]);
-    let witness = Witness::open(&folder, key(1), &policy()).unwrap();
+    let head = tree_head(&dir.pairs()[..20]);
+    let witness = Witness::open(&folder, witness_key(1), &witness_policy()).unwrap();
     assert_eq!(witness.add_checkpoint(&request(head).to_string()).status, 200);
     let (exit_code, output) = run(&["witness", "head", "--state", folder.to_str().unwrap()]);
     assert_eq!(exit_code, 0, "{output}");
     let expected = format!("20 entries, check words: {}", check_words(&head.root.0));
     assert!(output.contains(&expected), "{output}");
     // Later the witness has seen more. Whoever has the log can still say the words for this size.
-    let (_, page) = run(&["as-of", "20", book.log.to_str().unwrap()]);
+    let (_, page) = run(&["as-of", "20", dir.log.to_str().unwrap()]);
     let expected = format!("check words   {}\n", check_words(&head.root.0));
     assert!(page.contains(&expected), "{page}");
 }
 
 pub(crate) fn receipt(pairs: &[Pair], index: usize, size: usize, witnesses: &[u8]) -> Receipt {
     let leaves: Vec<_> = pairs[..size].iter().map(|pair| leaf_hash(&pair.entry)).collect();
-    let note = cosigned(tree(&pairs[..size]), witnesses.iter().copied());
+    let note = cosigned(tree_head(&pairs[..size]), witnesses.iter().copied());
     let Pair { entry, payload } = pairs[index].clone();
     let at = u64::try_from(index).unwrap();
     Receipt::new(entry, payload, at, path(&leaves, index), note).unwrap()
@@ -222,11 +216,11 @@ pub(crate) fn receipt(pairs: &[Pair], index: usize, size: usize, witnesses: &[u8
 
 #[tokio::test]
 async fn a_receipt_proves_its_entry_offline() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
-    let index = crate::book::find(&pairs, "transfer.confirmed");
-    let file = book.file("receipt");
-    let (_, policy) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
+    let index = find(&pairs, "transfer.confirmed");
+    let file = dir.file("receipt");
+    let (_, policy) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     let checked = |receipt: &Receipt, json: bool| {
         std::fs::write(&file, receipt.to_string()).unwrap();
         let mut arguments =
@@ -282,12 +276,12 @@ async fn a_receipt_proves_its_entry_offline() {
 /// Only signatures of unknown keys can be changed, because they prove nothing.
 #[tokio::test]
 async fn every_changed_byte_of_a_receipt_is_noticed() {
-    let book = Book::written().await;
-    let pairs = book.pairs();
+    let dir = LogDir::sample().await;
+    let pairs = dir.pairs();
     let text = receipt(&pairs, 12, pairs.len(), &[1, 2, 3]).to_string().into_bytes();
-    let (_, policy_path) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
+    let (_, policy_path) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     let policy = read_policy(&policy_path).unwrap();
-    let file = book.file("receipt");
+    let file = dir.file("receipt");
     // Some bytes before the signatures, and fewer of those, which are long. `eventlog/format` tests signatures
     // completely.
     let before_signatures = text.len().saturating_sub(3_600);

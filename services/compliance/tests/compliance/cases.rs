@@ -2,31 +2,33 @@
 //! payments without a finding that officers decide about anyway. Everything that the custody server knows is in its
 //! log, so whoever can't tell from the log can't tell from the API, its pages or its webhooks either.
 
-use crate::{
-    bank::{Bank, now},
-    book::{HALF, house},
-    travel::signed,
-    world::{CLIENT, ETH, MAKER, OFFICER},
+use crate::{travel::signed, vasp::VaspServers};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, SECURITY_OFFICER},
+    scenario::{self, HALF},
 };
 use strongroom_compliance::{cases::Cases, for_officers, travel::Holder};
 use strongroom_domain::{
     Digest,
     clearance::{About, Check, Party, Verdict},
 };
+use strongroom_domain_testkit::names::{CLIENT, MAKER, clock};
 
 /// A transfer that compliance officers must decide about, because of a suspicion or as one of the sample.
-async fn stopped(is_suspicious: bool) -> (Bank, About) {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
+async fn stopped(is_suspicious: bool) -> (VaspServers, About) {
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     if !is_suspicious {
-        bank.sample_all().await;
+        vasp.sample_all().await;
     }
-    let transfer = bank.pay("Jones, Bob", Holder::Payee).await;
+    let transfer = vasp.pay("Jones, Bob", Holder::Payee).await;
     if is_suspicious {
-        bank.catch_up().await;
-        bank.custody.review(transfer.clone()).await.unwrap();
+        vasp.catch_up().await;
+        vasp.custody.review(transfer.clone()).await.unwrap();
     }
-    bank.work().await;
-    (bank, transfer)
+    vasp.work().await;
+    (vasp, transfer)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,81 +53,86 @@ async fn nobody_can_tell_a_suspicion_from_the_sample() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_can_still_be_stopped_after_it_was_cleared() {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
-    let transfer = bank.pay("Jones, Bob", Holder::Payee).await;
-    bank.work().await;
-    assert_eq!(bank.answer(&transfer, &Check::TravelRule), Some(Verdict::Clear));
-    bank.custody.review(transfer.clone()).await.unwrap();
-    assert_eq!(bank.answer(&transfer, &Check::TravelRule), Some(Verdict::Waiting(Party::People)));
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
+    let transfer = vasp.pay("Jones, Bob", Holder::Payee).await;
+    vasp.work().await;
+    assert_eq!(vasp.answer(&transfer, &Check::TravelRule), Some(Verdict::Clear));
+    vasp.custody.review(transfer.clone()).await.unwrap();
+    assert_eq!(vasp.answer(&transfer, &Check::TravelRule), Some(Verdict::Waiting(Party::People)));
 }
 
 /// The proof counts for every payment to the address, but not against a suspicion.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payment_to_a_clients_own_address_can_be_stopped() {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
-    let transfer = bank.pay("Smith, Alice", Holder::Client).await;
-    let address = bank.house.lock().await.eth.destination.clone();
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
+    let transfer = vasp.pay("Smith, Alice", Holder::Client).await;
+    let address = vasp.ledger.lock().await.destination(ETH);
     let own_address = (CLIENT, ETH.network, &address);
-    let text = bank.desk().challenge(own_address).unwrap();
-    let signature = signed(&bank, 8, &text).await;
-    bank.desk().prove(own_address, &signature).unwrap();
-    bank.work().await;
+    let text = vasp.desk().challenge(own_address).unwrap();
+    let signature = signed(&vasp, 8, &text).await;
+    vasp.desk().prove(own_address, &signature).unwrap();
+    vasp.work().await;
     // Officers have answered the other check, so that nothing else can stop it.
-    bank.clear(transfer.clone(), Check::TravelRule, Digest([6; 32])).await;
-    bank.catch_up().await;
-    bank.custody.review(transfer.clone()).await.unwrap();
+    vasp.clear(transfer.clone(), Check::TravelRule, Digest([6; 32])).await;
+    vasp.catch_up().await;
+    vasp.custody.review(transfer.clone()).await.unwrap();
     let waits = Some(Verdict::Waiting(Party::People));
-    assert_eq!(bank.answer(&transfer, &Check::Ownership), waits);
-    bank.work().await;
-    assert_eq!(bank.answer(&transfer, &Check::Ownership), waits);
+    assert_eq!(vasp.answer(&transfer, &Check::Ownership), waits);
+    vasp.work().await;
+    assert_eq!(vasp.answer(&transfer, &Check::Ownership), waits);
 }
 
 /// A copy that was restored from a backup doesn't say what was erased since.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_whole_log_is_read_before_personal_data_is_used() {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
-    bank.custody.catch_up().unwrap();
-    let newest = bank.house.lock().await.state.head.position;
-    assert_eq!(bank.custody.read(|state| state.head.position), newest);
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
+    vasp.custody.catch_up().unwrap();
+    let newest = vasp.ledger.lock().await.state.head.position;
+    assert_eq!(vasp.custody.read(|state| state.head.position), newest);
 }
 
 /// Nobody else can decide what becomes of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn officers_see_a_deposit_that_a_check_refuses() {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     let from = "0x0000000000000000000000000000000000000011".parse().unwrap();
-    let deposit = bank.receive(&"5".repeat(64), HALF, &from).await;
-    bank.catch_up().await;
+    let deposit = vasp.receive(&"5".repeat(64), HALF, &from).await;
+    vasp.catch_up().await;
     let check = Check::TravelRule;
     let until = "2100-01-01T00:00:00.000000Z".parse().unwrap();
-    bank.custody
+    vasp.custody
         .answer(deposit.clone(), check.clone(), Verdict::Refuse, None, until)
         .await
         .unwrap();
-    let open = bank.custody.read(|state| for_officers(state, &deposit, until));
+    let open = vasp.custody.read(|state| for_officers(state, &deposit, until));
     assert_eq!(open, [(check, None)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_about_a_case_need_the_role_compliance() {
-    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
-    bank.catch_up().await;
+    let vasp =
+        VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
+    vasp.catch_up().await;
     let folder = tempfile::tempdir().unwrap();
     let letter = folder.path().join("letter.txt").display().to_string();
     std::fs::write(&letter, "a letter of the police").unwrap();
     let out = folder.path().join("export").display().to_string();
     // Each is assigned to a case, but only the maker has the role.
-    for person in [OFFICER, MAKER] {
-        let cases = Cases { desk: bank.desk(), person, now: now() };
+    for person in [SECURITY_OFFICER, MAKER] {
+        let cases = Cases { desk: vasp.desk(), person, now: clock() };
         let case = cases.open(CLIENT, "pays in circles").unwrap().to_string();
         for command in [
             ["case", "attach", &case, &letter].as_slice(),
             &["case", "export", &case, "--out", &out],
         ] {
             let (code, output) =
-                bank.run(&[command, &["--person", &person.to_string()]].concat()).await;
+                vasp.run(&[command, &["--person", &person.to_string()]].concat()).await;
             assert_eq!(code == 0, person == MAKER, "{output}");
-            assert_eq!(output.contains("role-missing"), person == OFFICER, "{output}");
+            assert_eq!(output.contains("role-missing"), person == SECURITY_OFFICER, "{output}");
         }
     }
 }

@@ -1,5 +1,8 @@
 //! The accounting system tells the compliance server who clients and their payees are. It may be stolen.
 
+use crate::vasp::{DAY_S, VaspServers};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
 use std::{
     net::SocketAddr,
     sync::{
@@ -8,14 +11,15 @@ use std::{
     },
     time::Duration,
 };
-
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use ed25519_dalek::{Signer as _, SigningKey};
-use serde_json::{Value, json};
 use strongroom_api::{
     config::{Limits, SignInConfig},
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
+};
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, transfer},
+    scenario::{self, HALF},
 };
 use strongroom_commands::worker::Worker;
 use strongroom_compliance::{
@@ -27,14 +31,15 @@ use strongroom_compliance::{
 };
 use strongroom_credentials::Program;
 use strongroom_domain::{
-    AccountId, Bytes, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
-    charter::{Machine, PeopleChange, Role},
+    AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
+    charter::Role,
     clearance::{About, Check, Party, Verdict},
     clients::ClientStatus,
     policy::ClientRules,
-    proposal::{SetClientStatus, Subject},
+    proposal::SetClientStatus,
     subjects::Purpose,
 };
+use strongroom_domain_testkit::names::{CLIENT, MAKER, key_of, label, sign};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, Options};
@@ -43,12 +48,6 @@ use tokio::{
     time::{sleep, timeout},
 };
 use uuid::Uuid;
-
-use crate::{
-    bank::{Bank, DAY_S, label},
-    book::{HALF, agree, house},
-    world::{CLIENT, ETH, MAKER, transfer},
-};
 
 /// The accounting system. Each machine's key follows from this number.
 const ACCOUNTING: u8 = 0xd1;
@@ -62,27 +61,23 @@ fn machine_id(machine: u8) -> PersonId {
     PersonId(Uuid::from_u128(machine.into()))
 }
 
-fn machine_key(machine: u8) -> SigningKey {
-    SigningKey::from_bytes(&[machine; 32])
-}
-
-/// A bank whose compliance server takes requests, and runs its jobs. An officer has stored who [`CLIENT`] is.
-struct Exchange {
-    bank: Bank,
+/// A VASP whose compliance server takes requests, and runs its jobs. An officer has stored who [`CLIENT`] is.
+struct IntakeServer {
+    vasp: VaspServers,
     origin: String,
     _worker: Worker,
 }
 
 /// The sign-in of a server that started long ago, because a new one refuses signatures for ten seconds.
-async fn entrance(bank: &Bank, address: SocketAddr) -> Entrance {
-    let folder = bank.folder.path().join("sign-in");
+async fn entrance(vasp: &VaspServers, address: SocketAddr) -> Entrance {
+    let folder = vasp.folder.path().join("sign-in");
     let passphrase = Secret::new(b"correct horse battery staple".to_vec());
     let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase).unwrap());
     let location = LogLocation::Sqlite(folder.join("log.db"));
     let file = folder.join("state.db");
     let options = Options::default();
     let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await.unwrap();
-    let log = bank.custody.log();
+    let log = vasp.custody.log();
     let has_started = Arc::new(AtomicBool::new(false));
     let is_running = Arc::clone(&has_started);
     let time =
@@ -115,7 +110,7 @@ fn signed(machine: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
         "\"@method\": POST\n\"@target-uri\": {url}\n\"content-digest\": sha-256=:{digest}:\n\
          \"@signature-params\": {parameters}"
     );
-    let signature = STANDARD.encode(machine_key(machine).sign(base.as_bytes()).to_bytes());
+    let signature = STANDARD.encode(sign(&key_of(machine_id(machine).0), &base).0);
     [
         ("content-digest", format!("sha-256=:{digest}:")),
         ("signature-input", format!("sig={parameters}")),
@@ -138,45 +133,37 @@ fn person(name: &str) -> Value {
     json!({ "names": [name] })
 }
 
-impl Exchange {
+impl IntakeServer {
     async fn open() -> Self {
-        let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
+        let vasp =
+            VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
         for (number, role, scope) in [
             (ACCOUNTING, Role::Initiator, None),
             (VIEWER, Role::Viewer, None),
             (PAYEES_ONLY, Role::Initiator, Some(label("store-payee"))),
         ] {
-            let machine = Machine {
-                id: machine_id(number),
-                key: Bytes(machine_key(number).verifying_key().to_bytes().to_vec()),
-                roles: [role].into(),
-                scopes: scope.into_iter().collect(),
-                networks: Vec::new(),
-                expires_at: clock::now().plus_seconds(30 * DAY_S),
-            };
-            let mut world = bank.house.lock().await;
-            agree(&mut world, Subject::People(PeopleChange::EnrolMachine(machine))).await;
+            vasp.ledger.lock().await.enroll_service_account(machine_id(number), role, scope);
         }
-        bank.catch_up().await;
-        let folder = bank.folder.path().to_owned();
-        let mut worker = Worker::new(&bank.custody);
+        vasp.catch_up().await;
+        let folder = vasp.folder.path().to_owned();
+        let mut worker = Worker::new(&vasp.custody);
         let new_names = worker.start(NameWatch {
-            custody: bank.custody.clone(),
-            index: NameIndex::new(bank.custody.log(), folder.join("lists")),
-            desk: bank.desk().clone(),
+            custody: vasp.custody.clone(),
+            index: NameIndex::new(vasp.custody.log(), folder.join("lists")),
+            desk: vasp.desk().clone(),
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let intake = Intake {
-            entrance: entrance(&bank, address).await,
-            custody: bank.custody.clone(),
-            desk: bank.desk().clone(),
+            entrance: entrance(&vasp, address).await,
+            custody: vasp.custody.clone(),
+            desk: vasp.desk().clone(),
             new_names,
-            travel_tasks: Some(worker.start(bank.job.clone())),
+            travel_tasks: Some(worker.start(vasp.job.clone())),
         };
         let service = intake.router().into_make_service_with_connect_info::<SocketAddr>();
         tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
-        Self { bank, origin: format!("http://localhost:{}", address.port()), _worker: worker }
+        Self { vasp, origin: format!("http://localhost:{}", address.port()), _worker: worker }
     }
 
     fn url(&self, client: ClientId, ending: &str) -> String {
@@ -198,12 +185,12 @@ impl Exchange {
             asset: ETH.network.native_asset(),
             person: MAKER,
         };
-        self.bank.house.lock().await.act(open).await.unwrap();
+        self.vasp.ledger.lock().await.run(open);
     }
 
     /// Says that the destination of transfer 1 is the client's own, in lower case.
     async fn own_address(&self) -> Value {
-        let address = self.bank.house.lock().await.eth.destination.to_string().to_lowercase();
+        let address = self.vasp.ledger.lock().await.destination(ETH).to_string().to_lowercase();
         json!({ "network": ETH.network, "address": address, "own": true })
     }
 
@@ -211,7 +198,7 @@ impl Exchange {
     async fn wait_for(&self, verdict: Verdict) {
         let about = About::Transfer(transfer(1));
         let answered = async {
-            while self.bank.answer(&about, &Check::TravelRule) != Some(verdict) {
+            while self.vasp.answer(&about, &Check::TravelRule) != Some(verdict) {
                 sleep(Duration::from_millis(5)).await;
             }
         };
@@ -221,91 +208,91 @@ impl Exchange {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_client_is_stored_once_and_admitted() {
-    let exchange = Exchange::open().await;
+    let intake = IntakeServer::open().await;
     let classes = vec![label("retail")];
     let clients = Some(ClientRules { classes, server_admits_for_s: Some(365 * DAY_S) });
-    exchange.bank.change_rules(|rules| rules.clients = clients).await;
+    intake.vasp.change_rules(|rules| rules.clients = clients).await;
     let ada = person("Musterson, Ada");
-    assert_eq!(exchange.post(NEW_CLIENT, "person", &ada).await.0, 404);
-    exchange.open_client().await;
-    let (status, first) = exchange.post(NEW_CLIENT, "person", &ada).await;
+    assert_eq!(intake.post(NEW_CLIENT, "person", &ada).await.0, 404);
+    intake.open_client().await;
+    let (status, first) = intake.post(NEW_CLIENT, "person", &ada).await;
     assert_eq!(status, 200, "{first}");
-    let (_, second) = exchange.post(NEW_CLIENT, "person", &ada).await;
+    let (_, second) = intake.post(NEW_CLIENT, "person", &ada).await;
     assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
-    assert_eq!(exchange.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
-    assert_eq!(people(&exchange.bank.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
+    assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
+    assert_eq!(people(&intake.vasp.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let machine = machine_id(ACCOUNTING);
     let noted = Noted::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
-    assert_eq!(exchange.bank.journal(), [noted]);
+    assert_eq!(intake.vasp.journal(), [noted]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_own_address_clears_a_waiting_payout() {
-    let exchange = Exchange::open().await;
-    let mut world = exchange.bank.house.lock().await;
-    let intent = world.intent(ETH, 1, HALF, 100_000_000_000_000);
-    world.request(intent, 1).await.unwrap();
-    drop(world);
-    exchange.wait_for(Verdict::Waiting(Party::Client)).await;
-    let own = exchange.own_address().await;
-    let first = exchange.post(CLIENT, "payees", &own).await;
+    let intake = IntakeServer::open().await;
+    let mut ledger = intake.vasp.ledger.lock().await;
+    let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
+    ledger.request_withdrawal(intent, 1).unwrap();
+    drop(ledger);
+    intake.wait_for(Verdict::Waiting(Party::Client)).await;
+    let own = intake.own_address().await;
+    let first = intake.post(CLIENT, "payees", &own).await;
     assert_eq!(first.0, 200, "{first:?}");
-    exchange.wait_for(Verdict::Clear).await;
-    assert_eq!(exchange.post(CLIENT, "payees", &own).await, first);
+    intake.wait_for(Verdict::Clear).await;
+    assert_eq!(intake.post(CLIENT, "payees", &own).await, first);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
-    let exchange = Exchange::open().await;
-    let right_guess = exchange.post(CLIENT, "person", &person("Smith, Alice")).await;
+    let intake = IntakeServer::open().await;
+    let right_guess = intake.post(CLIENT, "person", &person("Smith, Alice")).await;
     assert_eq!(right_guess.1["rule"], "subject-invalid");
-    assert_eq!(exchange.post(CLIENT, "person", &person("Other, Name")).await, right_guess);
+    assert_eq!(intake.post(CLIENT, "person", &person("Other, Name")).await, right_guess);
 
-    exchange.bank.pay("Jones, Bob", Holder::Payee).await;
-    let own = exchange.own_address().await;
-    let refused = exchange.post(CLIENT, "payees", &own).await;
+    intake.vasp.pay("Jones, Bob", Holder::Payee).await;
+    let own = intake.own_address().await;
+    let refused = intake.post(CLIENT, "payees", &own).await;
     assert_eq!(refused.1["rule"], "subject-invalid");
     let bob = json!({ "network": ETH.network, "address": own["address"], "person": person("Jones, Bob") });
-    assert_eq!(exchange.post(CLIENT, "payees", &bob).await, refused);
+    assert_eq!(intake.post(CLIENT, "payees", &bob).await, refused);
 
     // An officer has begun with the new client's owner.
-    exchange.open_client().await;
+    intake.open_client().await;
     let owner = Person { names: vec!["Listed, Owner".to_owned()], ..Person::default() };
     let subject = SubjectId(Uuid::from_u128(0xd6));
     let now = clock::now();
     let record = Record::json(subject, Purpose::Identity, Kind::Person, now, &owner).unwrap();
-    exchange.bank.store.add(NEW_CLIENT, &record, now).unwrap();
-    assert_eq!(exchange.post(NEW_CLIENT, "person", &person("Other, Name")).await, right_guess);
+    intake.vasp.store.add(NEW_CLIENT, &record, now).unwrap();
+    assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await, right_guess);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_machine_cannot_revive_an_erased_person() {
-    let exchange = Exchange::open().await;
+    let intake = IntakeServer::open().await;
     let alice = person("Smith, Alice");
-    exchange.bank.close_client().await;
-    exchange.bank.erase_what_is_due().await;
-    assert_eq!(exchange.post(CLIENT, "person", &alice).await.1["rule"], "client-inactive");
+    intake.vasp.close_client().await;
+    intake.vasp.erase_what_is_due().await;
+    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["rule"], "client-inactive");
     let review_by = clock::now().plus_seconds(DAY_S);
     let status = ClientStatus::Active { class: label("basic"), review_by };
     let returns = SetClientStatus { clients: [CLIENT].into(), status, record: Digest([8; 32]) };
-    let mut world = exchange.bank.house.lock().await;
-    agree(&mut world, returns.into()).await;
-    drop(world);
-    exchange.bank.catch_up().await;
-    assert_eq!(exchange.post(CLIENT, "person", &alice).await.1["rule"], "subject-invalid");
-    assert!(people(&exchange.bank.store, CLIENT.into()).unwrap().0.is_empty());
+    let mut ledger = intake.vasp.ledger.lock().await;
+    ledger.pass_proposal(returns.into());
+    drop(ledger);
+    intake.vasp.catch_up().await;
+    assert_eq!(intake.post(CLIENT, "person", &alice).await.1["rule"], "subject-invalid");
+    assert!(people(&intake.vasp.store, CLIENT.into()).unwrap().0.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_an_initiators_fresh_signature_counts() {
-    let exchange = Exchange::open().await;
-    exchange.open_client().await;
-    let url = exchange.url(NEW_CLIENT, "person");
+    let intake = IntakeServer::open().await;
+    intake.open_client().await;
+    let url = intake.url(NEW_CLIENT, "person");
     let ada = person("Musterson, Ada");
-    let at_custody_server = url.replace(&exchange.origin, "http://localhost:3008");
+    let at_custody_server = url.replace(&intake.origin, "http://localhost:3008");
     for (headers, status) in [
         (signed(ACCOUNTING, &at_custody_server, &ada), 401),
-        (signed(ACCOUNTING, &exchange.url(CLIENT, "person"), &ada), 401),
+        (signed(ACCOUNTING, &intake.url(CLIENT, "person"), &ada), 401),
         (signed(ACCOUNTING, &url, &person("Other, Name")), 401),
         (signed(0xee, &url, &ada), 401),
         (signed(VIEWER, &url, &ada), 403),
@@ -315,7 +302,7 @@ async fn only_an_initiators_fresh_signature_counts() {
     }
     assert_eq!(send(&url, &[], &ada).await.0, 401);
     for wrong in [json!({ "names": [] }), json!({ "name": "Ada" }), person(&"a".repeat(257))] {
-        assert_eq!(exchange.post(NEW_CLIENT, "person", &wrong).await.0, 400, "{wrong}");
+        assert_eq!(intake.post(NEW_CLIENT, "person", &wrong).await.0, 400, "{wrong}");
     }
     let headers = signed(ACCOUNTING, &url, &ada);
     assert_eq!(send(&url, &headers, &ada).await.0, 200);

@@ -1,13 +1,14 @@
 //! Runs `peer.py`, another institution that sends whatever a test tells it, also what the travel rule's protocol
 //! forbids. It reads messages to send from its input, and prints those that it gets, each as a line of JSON.
 
-use crate::bank::{Bank, label};
+use crate::vasp::VaspServers;
 use serde_json::{Value, json};
 use std::{
     io::{BufRead as _, BufReader, Lines, Write as _},
     process::{Child, ChildStdout, Command, Stdio},
 };
 use strongroom_domain::counterparties::{Counterparty, Ivms101Version};
+use strongroom_domain_testkit::names::label;
 use tempfile::TempDir;
 
 /// Another institution. Its methods block.
@@ -29,12 +30,12 @@ impl Drop for Peer {
 }
 
 impl Peer {
-    /// Starts an institution that knows the bank's certificate.
-    pub(crate) fn of(bank: &Bank) -> Self {
+    /// Starts an institution that knows the VASP's certificate.
+    pub(crate) fn of(vasp: &VaspServers) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compliance/peer.py");
         let mut python = Command::new("python3");
-        python.arg(script).arg(folder.path()).arg(&bank.certificate);
+        python.arg(script).arg(folder.path()).arg(&vasp.certificate);
         let mut process = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let mut peer =
@@ -43,7 +44,7 @@ impl Peer {
         peer
     }
 
-    /// As the bank's officers admit it.
+    /// As the VASP's officers admit it.
     pub(crate) fn known_as(&self) -> Counterparty {
         Counterparty {
             lei: label("506700T7Z685VUOZL877"),
@@ -56,7 +57,7 @@ impl Peer {
         }
     }
 
-    /// Waits for the next request that the bank sends to the peer: its `path`, its `body` and the names in it.
+    /// Waits for the next request that the VASP sends to the peer: its `path`, its `body` and the names in it.
     pub(crate) fn next_request(&mut self) -> Value {
         self.next_line_with("path")
     }

@@ -2,13 +2,14 @@
 //! the database succeed, and then does everything again after a restart. Other tests unplug the token, or let two
 //! processes work at the same time.
 
-use crate::{Token, add, back_up, day, names, open, renew, repetitions, subject, tables};
+use crate::{Token, add, back_up, day, names, open, renew, subject, tables};
 use std::sync::{
     Arc,
     atomic::{AtomicI64, Ordering},
 };
 use strongroom_compliance::private::{Row, Store, StoreError, Swap, Tables};
 use strongroom_domain::subjects::Purpose;
+use strongroom_store_testkit::repetitions;
 
 /// How many subjects there are: more than are changed at once.
 const SUBJECTS: u128 = 300;

@@ -7,15 +7,9 @@
     reason = "clippy takes the parts of an integration test for product code"
 )]
 
-#[path = "../../../../eventlog/testkit/src/postgres.rs"]
-mod cluster;
 mod erasure;
 mod faults;
-#[path = "../../../../tests/fixtures/src/founding.rs"]
-mod founding;
 mod orders;
-#[path = "../../../../eventlog/testkit/src/repetitions.rs"]
-mod repetitions;
 mod tables;
 
 use std::{

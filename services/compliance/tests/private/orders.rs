@@ -1,51 +1,25 @@
 //! Several compliance officers together decide who gets personal data, and what is kept for longer.
 
-use crate::{
-    Token, add, day, founding,
-    founding::{board, evidence, public},
-    open, subject,
-};
-use ed25519_dalek::SigningKey;
+use crate::{Token, add, day, open, subject};
 use strongroom_compliance::private::{Kind, Order, OrderSignature, StoreError};
-use strongroom_domain::{
-    Digest, LogId, Network, PersonId, SignerId, State, charter::Role, decide, subjects::Purpose,
+use strongroom_domain::{PersonId, State, subjects::Purpose};
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::{self, charter_for, quorum, simulated_signer},
+    names::{ANN, BEN, CAT, LOG, evidence, key_of, public},
 };
-use uuid::Uuid;
 
-const LOG: LogId = LogId(Uuid::from_u128(0x60));
-const OFFICERS: [PersonId; 3] =
-    [PersonId(Uuid::from_u128(2)), PersonId(Uuid::from_u128(3)), PersonId(Uuid::from_u128(4))];
-
-fn key_of(person: PersonId) -> SigningKey {
-    SigningKey::from_bytes(&Digest::of(person.0.as_bytes()).0)
-}
+const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
 
 /// A log whose charter lets two of three people decide for compliance.
 fn state() -> State {
-    let keys = OFFICERS.map(|person| (person, key_of(person)));
-    let mut people = vec![
-        founding::person(PersonId(Uuid::from_u128(1)), Role::Initiator),
-        founding::person(PersonId(Uuid::from_u128(5)), Role::Officer),
-    ];
-    people.extend(keys.iter().map(|(person, key)| founding::approver(*person, key)));
-    let signer = |n: u8| {
-        let id = SignerId(Uuid::from_u128(0x400 + u128::from(n)));
-        founding::signer(id, &SigningKey::from_bytes(&[n; 32]))
-    };
-    let signers = (1..=4).map(signer).collect();
-    let policy = founding::policy([(Network::LITECOIN_REGTEST.native_asset(), 1_000_000)]);
-    let mut charter = founding::charter(LOG, people, signers, policy);
-    charter.governance.compliance = board(2);
-    let command = founding::founded(charter, keys.iter().map(|(person, key)| (*person, key)));
-    let mut state = State::default();
-    for (stream, event) in decide(&state, command, day(0)).unwrap() {
-        state.apply(stream, &event, day(0)).unwrap();
-    }
-    state
+    let mut charter = charter_for(LOG, (1..=4).map(simulated_signer).collect(), genesis::policy());
+    charter.governance.compliance = quorum(2, "board");
+    TestLedger::starting_at(day(0), charter).state
 }
 
 fn signed(order: &Order, person: PersonId) -> OrderSignature {
-    let key = key_of(person);
+    let key = key_of(person.0);
     let evidence = evidence(&key, &order.text(LOG, person));
     OrderSignature { person, key: public(&key), evidence }
 }

@@ -1,8 +1,8 @@
 //! One suite for every database.
 
-use crate::cluster::Cluster;
 use strongroom_compliance::private::{Swap, Tables, open_tables};
 use strongroom_store::LogLocation;
+use strongroom_store_testkit::postgres::Cluster;
 
 fn rows(tables: &mut dyn Tables, after: &str, limit: usize) -> Vec<String> {
     tables.list("a", after, limit).unwrap().into_iter().map(|(key, _)| key).collect()

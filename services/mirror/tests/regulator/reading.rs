@@ -1,10 +1,6 @@
 //! What a regulator reads from exports, and gets as answers.
 
-use crate::{
-    book::{Book, bytes, house, live, read, run},
-    cluster::Cluster,
-    witnesses::{cosigned, policy, tree},
-};
+use crate::run;
 use std::{
     fs,
     io::{Read as _, Write as _},
@@ -13,11 +9,15 @@ use std::{
     sync::OnceLock,
     thread,
 };
+use strongroom_chains_testkit::{
+    scenario,
+    witnesses::{cosigned, witness_policy},
+};
+use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{Receipt, export::Pair, leaf_hash};
 use strongroom_projections::REPORTS;
 use strongroom_replay::Fault;
-use strongroom_store::SqliteAudit;
-use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
 /// The views of docs/audit/regulator.sql, but for the one that says how old the data is.
 const VIEWS: [&str; 8] = [
@@ -40,31 +40,30 @@ fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
 }
 
-/// A regulator of one institution. The log of all offices is the same, because its keys and times are fixed.
-struct Office {
-    /// The institution's log.
-    book: Book,
-    /// All of its entries, each with its payload.
+/// A mirror's database, and a directory for the files that it reads.
+struct Mirror {
+    directory: tempfile::TempDir,
+    /// The institution's entries. They are the same for every mirror, because keys and times are fixed.
     pairs: Vec<Pair>,
     genesis: String,
     database: String,
 }
 
-impl Office {
-    async fn new() -> Self {
-        Self::supervising(Book::written().await)
+impl Mirror {
+    fn new() -> Self {
+        Self::supervising(scenario::sample().entries)
     }
 
-    fn supervising(book: Book) -> Self {
-        let pairs = book.pairs();
+    fn supervising(pairs: Vec<Pair>) -> Self {
+        let directory = tempfile::tempdir().unwrap();
         let genesis = leaf_hash(&pairs[0].entry).to_string();
-        Self { book, pairs, genesis, database: cluster().database() }
+        Self { directory, pairs, genesis, database: cluster().database() }
     }
 
     /// Reads an export of these entries.
     fn reads(&self, pairs: &[Pair], more: &[&str]) -> (i32, String) {
-        let export = self.book.file("export.jsonl");
-        fs::write(&export, bytes(pairs)).unwrap();
+        let export = self.directory.path().join("export.jsonl");
+        fs::write(&export, export_bytes(pairs)).unwrap();
         let arguments = ["read", export.to_str().unwrap(), "--genesis", &self.genesis];
         run(&[&arguments[..], &["--database", &self.database], more].concat())
     }
@@ -87,13 +86,13 @@ impl Office {
     }
 }
 
-#[tokio::test]
-async fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
-    let now = Office::new().await;
+#[test]
+fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
+    let now = Mirror::new();
     for size in [now.pairs.len() / 3, now.pairs.len() * 2 / 3] {
         let (exit_code, output) = now.reads(&now.pairs, &[]);
         assert_eq!(exit_code, 0, "{output}");
-        let then = Office::new().await;
+        let then = Mirror::new();
         let (exit_code, output) = then.reads(&now.pairs[..size], &[]);
         assert_eq!(exit_code, 0, "{output}");
         let at = ["--at", &size.to_string()];
@@ -105,129 +104,117 @@ async fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
     }
 }
 
-#[tokio::test]
-async fn an_answer_names_the_log_that_it_is_computed_from() {
-    let office = Office::new().await;
-    let (exit_code, output) = office.reads(&office.pairs, &[]);
+#[test]
+fn an_answer_names_the_log_that_it_is_computed_from() {
+    let mirror = Mirror::new();
+    let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
     assert_eq!(exit_code, 0, "{output}");
-    let head = tree(&office.pairs);
+    let head = tree_head(&mirror.pairs);
     let sql = "SELECT DISTINCT log_size, log_root FROM positions;  ";
-    assert_eq!(office.asks(sql, &[])[0], format!("{},{}", head.size, head.root));
-    let (_, output) = run(&["query", "SELECT 1 -- one", "--database", &office.database]);
+    assert_eq!(mirror.asks(sql, &[])[0], format!("{},{}", head.size, head.root));
+    let (_, output) = run(&["query", "SELECT 1 -- one", "--database", &mirror.database]);
     assert!(output.contains(&format!("{} entries of the log, root {}", head.size, head.root)));
-    let later = (office.pairs.len() + 1).to_string();
-    let ask = ["query", "SELECT 1", "--at", &later, "--database", &office.database];
+    let later = (mirror.pairs.len() + 1).to_string();
+    let ask = ["query", "SELECT 1", "--at", &later, "--database", &mirror.database];
     let (exit_code, output) = run(&ask);
     assert!(exit_code != 0 && output.contains("has the entries 1 to"), "{output}");
 }
 
-#[tokio::test]
-async fn a_booking_changes_positions_and_is_among_the_movements() {
-    let office = Office::supervising(Book::with_booking().await);
-    let (exit_code, output) = office.reads(&office.pairs, &[]);
+#[test]
+fn a_booking_changes_positions_and_is_among_the_movements() {
+    let mirror = Mirror::supervising(scenario::sample_with_book_transfer().entries);
+    let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
     assert_eq!(exit_code, 0, "{output}");
     let owed = "SELECT amount FROM positions WHERE asset = 'litecoin-regtest/ltc'";
-    assert_eq!(office.asks(owed, &[]), ["300", "699700", "amount"]);
+    assert_eq!(mirror.asks(owed, &[]), ["300", "699700", "amount"]);
     let booked = "SELECT kind, amount, approvals_given FROM movements WHERE kind LIKE 'booked%'";
-    assert_eq!(office.asks(booked, &[])[..2], ["booked-in,300,2", "booked-out,300,2"]);
+    assert_eq!(mirror.asks(booked, &[])[..2], ["booked-in,300,2", "booked-out,300,2"]);
 }
 
-/// The same institution, founded a moment later: a valid log with the same keys and another
-/// history.
-async fn other_history(office: &Office) -> Vec<Pair> {
-    let log = office.book.file("other.db");
-    let mut world = house(&log);
-    world.wait(1);
-    live(&mut world).await;
-    drop(world);
-    let mut export = Vec::new();
-    SqliteAudit::open_read_only(&log).unwrap().export(&mut export).unwrap();
-    read(&export)
-}
-
-#[tokio::test]
-async fn a_rewound_or_forked_log_is_reported_and_changes_no_answer() {
-    let office = Office::new().await;
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
-    let before = office.asks("SELECT * FROM positions", &[]);
-    let size = office.pairs.len() - 1;
-    let forked = other_history(&office).await;
+#[test]
+fn a_rewound_or_forked_log_is_reported_and_changes_no_answer() {
+    let mirror = Mirror::new();
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    let before = mirror.asks("SELECT * FROM positions", &[]);
+    let size = mirror.pairs.len() - 1;
+    let forked = scenario::rewritten_sample().entries;
     for (pairs, fault, word) in [
-        (&office.pairs[..size], Fault::Truncated, "rewound"),
+        (&mirror.pairs[..size], Fault::Truncated, "rewound"),
         (&forked[..], Fault::Forked, "forked"),
     ] {
-        let (exit_code, output) = office.reads(pairs, &[]);
+        let (exit_code, output) = mirror.reads(pairs, &[]);
         assert_eq!(exit_code, code(fault), "{output}");
-        assert!(output.contains(word) && office.trouble().contains(word), "{output}");
-        assert_eq!(office.asks("SELECT * FROM positions", &[]), before);
+        assert!(output.contains(word) && mirror.trouble().contains(word), "{output}");
+        assert_eq!(mirror.asks("SELECT * FROM positions", &[]), before);
     }
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
-    assert_eq!(office.trouble(), "none");
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    assert_eq!(mirror.trouble(), "none");
 }
 
-#[tokio::test]
-async fn nothing_of_another_log_or_of_a_damaged_one_is_stored() {
-    let mut office = Office::new().await;
-    let mut damaged = office.pairs.clone();
+#[test]
+fn nothing_of_another_log_or_of_a_damaged_one_is_stored() {
+    let mut mirror = Mirror::new();
+    let mut damaged = mirror.pairs.clone();
     damaged[3].payload = damaged[4].payload.clone();
-    assert_eq!(office.reads(&damaged, &[]).0, code(Fault::Altered));
-    let genesis = std::mem::replace(&mut office.genesis, "11".repeat(32));
-    assert_eq!(office.reads(&office.pairs, &[]).0, code(Fault::OtherGenesis));
-    assert_eq!(office.asks("SELECT count(*) FROM log.entries", &[])[0], "0");
-    office.genesis = genesis;
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
+    assert_eq!(mirror.reads(&damaged, &[]).0, code(Fault::Altered));
+    let genesis = std::mem::replace(&mut mirror.genesis, "11".repeat(32));
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, code(Fault::OtherGenesis));
+    assert_eq!(mirror.asks("SELECT count(*) FROM log.entries", &[])[0], "0");
+    mirror.genesis = genesis;
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
 }
 
-#[tokio::test]
-async fn each_row_has_a_receipt_that_outsiders_can_verify() {
-    let office = Office::new().await;
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
-    let receipt = |entry: &str| run(&["receipt", entry, "--database", &office.database]);
+#[test]
+fn each_row_has_a_receipt_that_outsiders_can_verify() {
+    let mirror = Mirror::new();
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    let receipt = |entry: &str| run(&["receipt", entry, "--database", &mirror.database]);
     let (exit_code, output) = receipt("1");
     assert_eq!(exit_code, code(Fault::NotThere), "{output}");
-    let file = office.book.file("checkpoint");
+    let file = mirror.directory.path().join("checkpoint");
     let checkpoint = ["--checkpoint", file.to_str().unwrap()];
     // Three witnesses must have signed.
-    fs::write(&file, cosigned(tree(&office.pairs), [1]).to_string()).unwrap();
-    assert_eq!(office.reads(&office.pairs, &checkpoint).0, code(Fault::BadCheckpoint));
-    fs::write(&file, cosigned(tree(&office.pairs), [1, 2, 3]).to_string()).unwrap();
-    let (exit_code, output) = office.reads(&office.pairs, &checkpoint);
+    fs::write(&file, cosigned(tree_head(&mirror.pairs), [1]).to_string()).unwrap();
+    assert_eq!(mirror.reads(&mirror.pairs, &checkpoint).0, code(Fault::BadCheckpoint));
+    fs::write(&file, cosigned(tree_head(&mirror.pairs), [1, 2, 3]).to_string()).unwrap();
+    let (exit_code, output) = mirror.reads(&mirror.pairs, &checkpoint);
     assert_eq!(exit_code, 0, "{output}");
-    let mut entries = office.asks("SELECT entry FROM movements", &[]);
+    let mut entries = mirror.asks("SELECT entry FROM movements", &[]);
     entries.retain(|line| line != "entry");
     assert!(!entries.is_empty());
     for entry in entries {
         let (exit_code, output) = receipt(&entry);
         assert_eq!(exit_code, 0, "{output}");
-        let proven = output.parse::<Receipt>().unwrap().verify(&policy()).unwrap();
+        let proven = output.parse::<Receipt>().unwrap().verify(&witness_policy()).unwrap();
         assert_eq!(proven.position().to_string(), entry);
     }
 }
 
 /// A hostile server can hide new entries, but not that witnesses have signed nothing for long.
-#[tokio::test]
-async fn the_status_says_when_witnesses_last_saw_the_log() {
-    let office = Office::new().await;
-    let note = cosigned(tree(&office.pairs), [1, 2, 3]);
-    let signed_at = policy().witnessed_checkpoint(&note).unwrap().cosigners()[0].at.to_string();
-    let file = office.book.file("checkpoint");
+#[test]
+fn the_status_says_when_witnesses_last_saw_the_log() {
+    let mirror = Mirror::new();
+    let note = cosigned(tree_head(&mirror.pairs), [1, 2, 3]);
+    let signed_at =
+        witness_policy().witnessed_checkpoint(&note).unwrap().cosigners()[0].at.to_string();
+    let file = mirror.directory.path().join("checkpoint");
     fs::write(&file, note.to_string()).unwrap();
     // The same checkpoint comes again and again.
     for _ in 0..2 {
         let (exit_code, output) =
-            office.reads(&office.pairs, &["--checkpoint", file.to_str().unwrap()]);
+            mirror.reads(&mirror.pairs, &["--checkpoint", file.to_str().unwrap()]);
         assert_eq!(exit_code, 0, "{output}");
     }
     let sql = "SELECT extract(epoch FROM witnessed_at)::bigint AS at FROM status";
-    assert_eq!(office.asks(sql, &[]), [signed_at, "at".to_owned()]);
+    assert_eq!(mirror.asks(sql, &[]), [signed_at, "at".to_owned()]);
 }
 
 /// The test writes the answers itself, because this institution has no compliance server.
-#[tokio::test]
-async fn each_movement_shows_the_newest_answer_of_each_check() {
-    let office = Office::new().await;
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
-    let database = office.database.rsplit('/').next().unwrap();
+#[test]
+fn each_movement_shows_the_newest_answer_of_each_check() {
+    let mirror = Mirror::new();
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    let database = mirror.database.rsplit('/').next().unwrap();
     let transfer = "(SELECT transaction FROM reports.transfers ORDER BY position LIMIT 1), NULL";
     let deposit = "NULL, (SELECT deposit FROM reports.deposits ORDER BY position LIMIT 1)";
     for (row, (about, check, answer)) in (1..).zip([
@@ -244,7 +231,7 @@ async fn each_movement_shows_the_newest_answer_of_each_check() {
         );
         cluster().sql(database, &insert);
     }
-    let shown = office.asks("SELECT checks FROM movements WHERE checks IS NOT NULL", &[]);
+    let shown = mirror.asks("SELECT checks FROM movements WHERE checks IS NOT NULL", &[]);
     assert_eq!(
         shown,
         ["\"service:one refuse, travel-rule clear\"", "checks", "travel-rule waiting"]
@@ -270,11 +257,11 @@ fn a_pooler_is_refused() {
     answering.join().unwrap();
 }
 
-#[tokio::test]
-async fn analysts_understand_everything_and_can_change_nothing() {
-    let office = Office::new().await;
-    assert_eq!(office.reads(&office.pairs, &[]).0, 0);
-    let database = office.database.rsplit('/').next().unwrap();
+#[test]
+fn analysts_understand_everything_and_can_change_nothing() {
+    let mirror = Mirror::new();
+    assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
+    let database = mirror.database.rsplit('/').next().unwrap();
     cluster().sql(database, "CREATE ROLE ana LOGIN IN ROLE strongroom_analyst");
     let ana = |sql: &str| cluster().try_sql("ana", database, sql);
     assert_eq!(ana("SELECT count(*) FROM positions").unwrap(), "2");

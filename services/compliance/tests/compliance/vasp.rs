@@ -1,15 +1,7 @@
-//! An institution: its log, and what its compliance server does about the travel rule. Its custody server is a stand-in
+//! A VASP: its log, and what its compliance server does about the travel rule. Its custody server is a stand-in
 //! that shows the log and takes answers. The travel rule demands that institutions tell each other who pays whom.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    os::unix::fs::PermissionsExt as _,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
-
+use crate::losses::{Losses, LossyTables, lose};
 use axum::{
     Json, Router,
     extract::{Query, State},
@@ -18,11 +10,24 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::{get, post},
 };
-use ed25519_dalek::{Signer as _, SigningKey};
 use rcgen::{CertificateParams, KeyPair};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 use strongroom_chains::check_ownership;
+use strongroom_chains_testkit::{
+    Steps as _,
+    ids::{ETH, LTC, transfer, transfer_proposal},
+    scenario::{HALF, complete_withdrawal},
+    signing::ETH_SEED,
+};
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
     Custody, Desk, NameIndex, PersonalDataJob, UpkeepProgress,
@@ -32,25 +37,29 @@ use strongroom_compliance::{
     travel::{Holder, Institution, Payee, Post, Task, TravelRuleService},
 };
 use strongroom_domain::{
-    Address, Amount, Bytes, ClientId, Command, DepositId, Digest, Event, PersonId, Position,
-    Timestamp,
-    charter::{Governance, Machine, PeopleChange, Role},
+    Address, ClientId, Command, DepositId, Digest, Event, PersonId,
+    charter::{Governance, PeopleChange, Role},
     clearance::{About, Answered, Check, ClearanceEvent, Verdict},
     clients::{Author, ClientStatus, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
-    deposit::{DepositSeen, Origin},
+    deposit::DepositSeen,
     policy::{
-        Cleared, ClientRules, ComplianceRules, Demand, KeepYears, Label, ListRules, PolicyRule,
-        Scope, ScreeningOutcome, TravelRules,
+        Cleared, ClientRules, ComplianceRules, Demand, KeepYears, Label, ListRules,
+        ScreeningOutcome, TravelRules,
     },
     proposal::{ProposedClearance, SetClientStatus, Subject},
-    statement::Answer,
     subjects::Purpose,
     transfer::Transfer,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::rule,
+    names::{ANN, BEN, CLIENT, MAKER, clock, key_of, label, sign},
 };
 use strongroom_observer::{ConnectionSettings, CustodyConnection};
 use strongroom_secrets::{Existing, Secret, WrappingPassphrase, write_durably};
 use strongroom_store::LogLocation;
+use strongroom_store_testkit::run_binary;
 use tempfile::TempDir;
 use tokio::{
     net::TcpListener,
@@ -59,21 +68,16 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use crate::{
-    book::{HALF, agree, pay, run},
-    losses::{Losses, LossyTables, lose},
-    world::{CLIENT, ETH, LTC, MAKER, World, block, question, read, transfer},
-};
-
 const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
 pub(crate) const DAY_S: u64 = 86_400;
 const PASSPHRASE: &[u8] = b"a passphrase";
 
 /// The custody server's log, state and clock.
-type House = Arc<Mutex<World>>;
+type SharedLedger = Arc<Mutex<TestLedger>>;
 
-pub(crate) struct Bank {
-    pub(crate) house: House,
+/// A VASP's running servers: our compliance server, and the stand-in for its custody server.
+pub(crate) struct VaspServers {
+    pub(crate) ledger: SharedLedger,
     /// As others admit it.
     pub(crate) known_as: Counterparty,
     /// Its TLS certificate (PEM).
@@ -87,54 +91,32 @@ pub(crate) struct Bank {
     _stop: watch::Sender<bool>,
 }
 
-pub(crate) fn label(text: &str) -> Label {
-    text.to_owned().try_into().unwrap()
-}
-
-pub(crate) fn now() -> Timestamp {
-    SystemTime::now().into()
-}
-
-/// Sets the house's clock to the real time, which the compliance server's answers have.
-fn keep_time(world: &World) {
-    let late = now().micros().saturating_sub(world.now().micros());
+/// Sets the ledger's clock to the real time, which the compliance server's answers have.
+fn keep_time(ledger: &mut TestLedger) {
+    let late = clock().micros().saturating_sub(ledger.now.micros());
     if late > 0 {
-        world.wait(late / 1_000_000 + 1);
+        ledger.wait(late / 1_000_000 + 1);
     }
 }
 
-/// Begins a log whose policy demands messages and proofs for every payment.
-async fn found(world: &mut World) {
-    world.found().await;
-    world.furnish().await;
-    for (side, n, amount) in [(LTC, 1, 700_000), (ETH, 2, 4 * HALF)] {
-        world.see(side, n, amount).await.unwrap();
-        world.credit(side, n).await.unwrap();
+/// Funds the wallets, and makes the policy require messages and proofs for every payment.
+fn require_travel_rule(ledger: &mut TestLedger) {
+    for (ids, n, amount) in [(LTC, 1, 700_000), (ETH, 2, 4 * HALF)] {
+        ledger.receive(ids, n, amount);
     }
-    keep_time(world);
-    let charter = world.state.charter.in_force().unwrap();
+    keep_time(ledger);
+    let charter = ledger.state.charter.in_force().unwrap();
     let compliance = charter.governance.policy.clone();
     let governance = Governance { compliance, ..charter.governance.clone() };
-    let machine = Machine {
-        id: SERVER,
-        key: Bytes(key().verifying_key().to_bytes().to_vec()),
-        roles: [Role::Compliance].into(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at: world.now().plus_seconds(30 * DAY_S),
-    };
+    ledger.pass_proposal(Subject::People(PeopleChange::ChangeGovernance(governance)));
+    ledger.enroll_service_account(SERVER, Role::Compliance, None);
     let roles = [Role::Initiator, Role::Compliance].into();
-    for change in [
-        PeopleChange::ChangeGovernance(governance),
-        PeopleChange::EnrolMachine(machine),
-        PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() },
-    ] {
-        agree(world, Subject::People(change)).await;
-    }
-    let mut policy = world.policy(2);
+    let rights = PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() };
+    ledger.pass_proposal(Subject::People(rights));
+    let mut policy = ledger.next_policy();
     for (id, check) in [("messages", Check::TravelRule), ("proofs", Check::Ownership)] {
         let demand = Demand::Cleared(Cleared { check, max_age_s: DAY_S });
-        policy.rules.push(PolicyRule { id: label(id), scope: Scope::default(), demand });
+        policy.rules.push(rule(id, demand));
     }
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: BTreeSet::new(), max_age_s: DAY_S, names_at: 92 },
@@ -150,47 +132,39 @@ async fn found(world: &mut World) {
         }),
         sample: None,
     });
-    let proposal = agree(world, Subject::PolicyChange(policy)).await;
-    world.act(Command::EnactPolicy { proposal }).await.unwrap();
-}
-
-fn key() -> SigningKey {
-    SigningKey::from_bytes(&[0xc0; 32])
+    ledger.pass_policy(policy);
 }
 
 #[derive(Deserialize)]
 struct Page {
     limit: usize,
-    after: u64,
+    after: usize,
     wait_s: u64,
 }
 
-async fn events(State(house): State<House>, Query(page): Query<Page>) -> Json<Value> {
-    let log = house.lock().await.reader();
-    let next = Position::new(page.after + 1).unwrap();
+async fn events(State(ledger): State<SharedLedger>, Query(page): Query<Page>) -> Json<Value> {
     let until = Instant::now() + Duration::from_secs(page.wait_s);
-    let mut records = log.read_from(next, page.limit).await.unwrap();
-    while records.is_empty() && Instant::now() < until {
+    while ledger.lock().await.entries.len() <= page.after && Instant::now() < until {
         sleep(Duration::from_millis(10)).await;
-        records = log.read_from(next, page.limit).await.unwrap();
     }
+    let ledger = ledger.lock().await;
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    let items = records
-        .iter()
-        .map(|record| json!({ "entry": text(&record.bytes), "payload": text(&record.payload) }));
+    let entries = ledger.entries.iter().skip(page.after).take(page.limit);
+    let items =
+        entries.map(|pair| json!({ "entry": text(&pair.entry), "payload": text(&pair.payload) }));
     Json(json!({ "items": items.collect::<Vec<_>>() }))
 }
 
-async fn record(State(house): State<House>, Json(body): Json<Value>) -> Response {
+async fn record(State(ledger): State<SharedLedger>, Json(body): Json<Value>) -> Response {
     let answered: Answered = serde_json::from_value(body["answered"].clone()).unwrap();
-    let mut world = house.lock().await;
-    keep_time(&world);
+    let mut ledger = ledger.lock().await;
+    keep_time(&mut ledger);
     let refused = match check_ownership(&answered) {
-        Ok(()) => world.act(Command::AnswerCheck(answered)).await.err(),
+        Ok(()) => ledger.execute(Command::AnswerCheck(answered)).err(),
         Err(refusal) => Some(refusal),
     };
     match refused {
-        None => Json(json!({ "position": world.state.head.position.get() })).into_response(),
+        None => Json(json!({ "position": ledger.state.head.position.get() })).into_response(),
         Some(refusal) => {
             let problem = json!({ "detail": refusal.to_string() });
             (StatusCode::UNPROCESSABLE_ENTITY, Json(problem)).into_response()
@@ -198,54 +172,55 @@ async fn record(State(house): State<House>, Json(body): Json<Value>) -> Response
     }
 }
 
-async fn record_subject(State(house): State<House>, Json(body): Json<Value>) -> Json<Value> {
+async fn record_subject(
+    State(ledger): State<SharedLedger>,
+    Json(body): Json<Value>,
+) -> Json<Value> {
     let done = serde_json::from_value(body["done"].clone()).unwrap();
-    let mut world = house.lock().await;
-    keep_time(&world);
-    world.act(Command::RecordSubject(done)).await.unwrap();
-    Json(json!({ "position": world.state.head.position.get() }))
+    let mut ledger = ledger.lock().await;
+    keep_time(&mut ledger);
+    ledger.run(Command::RecordSubject(done));
+    Json(json!({ "position": ledger.state.head.position.get() }))
 }
 
-async fn admit_client(State(house): State<House>, Json(body): Json<Value>) -> Json<Value> {
+async fn admit_client(State(ledger): State<SharedLedger>, Json(body): Json<Value>) -> Json<Value> {
     let status_set = ClientStatusSet {
         client: serde_json::from_value(body["client"].clone()).unwrap(),
         status: serde_json::from_value(body["status"].clone()).unwrap(),
         record: None,
         author: Author::Server(serde_json::from_value(body["signed"].clone()).unwrap()),
     };
-    let mut world = house.lock().await;
-    keep_time(&world);
-    world.act(Command::SetClientStatus(status_set)).await.unwrap();
-    Json(json!({ "position": world.state.head.position.get() }))
+    let mut ledger = ledger.lock().await;
+    keep_time(&mut ledger);
+    ledger.run(Command::SetClientStatus(status_set));
+    Json(json!({ "position": ledger.state.head.position.get() }))
 }
 
 /// Returns the stand-in's origin.
-async fn custody_server(house: House, losses: Losses) -> String {
+async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
     let routes = Router::new()
         .route("/api/v1/events", get(events))
         .route("/api/v1/clearances", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))
         .route("/api/v1/client-statuses", post(admit_client))
-        .with_state(house);
+        .with_state(ledger);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, routes).await.unwrap() });
     format!("http://{address}")
 }
 
-impl Bank {
+impl VaspServers {
     /// An institution with this LEI. Its only client has this name.
-    pub(crate) async fn open(lei: &str, client: &str, house: impl FnOnce(&Path) -> World) -> Self {
+    pub(crate) async fn open(lei: &str, client: &str, mut ledger: TestLedger) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let mut world = house(&folder.path().join("custody.db"));
-        found(&mut world).await;
-        let genesis = world.log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
-        let house = Arc::new(Mutex::new(world));
+        require_travel_rule(&mut ledger);
+        let genesis = ledger.history[0].head.leaf;
+        let ledger = Arc::new(Mutex::new(ledger));
         let losses = Losses::default();
-        let server = custody_server(Arc::clone(&house), losses.clone()).await;
+        let server = custody_server(Arc::clone(&ledger), losses.clone()).await;
         let data = folder.path().to_owned();
-        let sign =
-            |text: &str| Ok::<_, String>(Bytes(key().sign(text.as_bytes()).to_bytes().to_vec()));
+        let sign = |text: &str| Ok::<_, String>(sign(&key_of(SERVER.0), text));
         let machine = SERVER;
         let sign = Arc::new(sign);
         let settings = ConnectionSettings { data: data.clone(), server, genesis, machine, sign };
@@ -254,12 +229,12 @@ impl Bank {
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let desk = Desk::open(Store::open(tables, wrapping, Vec::new(), now()), &data).unwrap();
+        let desk = Desk::open(Store::open(tables, wrapping, Vec::new(), clock()), &data).unwrap();
         let store = Arc::clone(&desk.store);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
-            Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, now(), &person).unwrap();
-        store.add(CLIENT, &record, now()).unwrap();
+            Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, clock(), &person).unwrap();
+        store.add(CLIENT, &record, clock()).unwrap();
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let host = listener.local_addr().unwrap().to_string();
@@ -277,7 +252,7 @@ impl Bank {
             host: label(&host),
             tls_key: post.tls_key().unwrap(),
             form: Ivms101Version::Of2023,
-            review_by: now().plus_seconds(365 * DAY_S),
+            review_by: clock().plus_seconds(365 * DAY_S),
         };
         let Counterparty { lei, name, country, .. } = known_as.clone();
         let job = TravelRuleService {
@@ -294,7 +269,7 @@ impl Bank {
         // Tests run the job themselves.
         let (tasks, _) = mpsc::unbounded_channel();
         tokio::spawn(serve(listener, job.clone(), tasks, stopping));
-        Self { house, known_as, certificate, store, custody, job, losses, folder, _stop: stop }
+        Self { ledger, known_as, certificate, store, custody, job, losses, folder, _stop: stop }
     }
 
     pub(crate) fn desk(&self) -> &Desk {
@@ -303,21 +278,21 @@ impl Bank {
 
     /// Counts the messages to the client that aren't filed under a payment yet. Every step reads all of them.
     pub(crate) async fn unfiled_messages(&self) -> usize {
-        let address = self.house.lock().await.eth.deposit.clone();
+        let address = self.ledger.lock().await.deposit_address(ETH);
         let place = self.desk().ids.payers(ETH.network, &address);
         self.store.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()
     }
 
     /// Compliance officers admit another institution.
     pub(crate) async fn admit(&self, other: &Counterparty) {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
-        agree(&mut world, Subject::AdmitCounterparty(other.clone())).await;
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
+        ledger.pass_proposal(Subject::AdmitCounterparty(other.clone()));
     }
 
     /// Waits until the compliance server has read the whole log.
     pub(crate) async fn catch_up(&self) {
-        let newest = self.house.lock().await.state.head.position;
+        let newest = self.ledger.lock().await.state.head.position;
         let read = async {
             while self.custody.read(|state| state.head.position.get()) < newest.get() {
                 sleep(Duration::from_millis(5)).await;
@@ -355,8 +330,7 @@ impl Bank {
 
     /// Runs `strongroom-compliance` beside the server. Returns its exit code and output.
     pub(crate) async fn run(&self, arguments: &[&str]) -> (i32, String) {
-        let log = self.house.lock().await.reader();
-        let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
+        let genesis = self.ledger.lock().await.history[0].head.leaf;
         let data = self.folder.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();
         write_durably(&data.join("passphrase"), PASSPHRASE, Existing::Replace).unwrap();
@@ -368,7 +342,8 @@ impl Bank {
         let file = data.join("compliance.toml");
         fs::write(&file, settings).unwrap();
         let file = file.display().to_string();
-        run(&[arguments, &["--config", &file]].concat())
+        let binary = env!("CARGO_BIN_EXE_strongroom-compliance");
+        run_binary(binary, &[arguments, &["--config", &file]].concat())
     }
 
     pub(crate) fn journal(&self) -> Vec<Noted> {
@@ -400,13 +375,11 @@ impl Bank {
     }
 
     pub(crate) async fn change_rules(&self, change: impl FnOnce(&mut ComplianceRules)) {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
-        let mut policy = world.state.charter.in_force().unwrap().policy.clone();
-        policy.version += 1;
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
+        let mut policy = ledger.next_policy();
         change(policy.compliance.as_mut().unwrap());
-        let proposal = agree(&mut world, Subject::PolicyChange(policy)).await;
-        world.act(Command::EnactPolicy { proposal }).await.unwrap();
+        ledger.pass_policy(policy);
     }
 
     /// Officers note that the client left so long ago that no law demands to keep their data.
@@ -417,8 +390,8 @@ impl Bank {
         let status = ClientStatus::Closed { since: "2000-01-01T00:00:00.000000Z".parse().unwrap() };
         let clients = [CLIENT].into();
         let record = Digest([7; 32]);
-        let mut world = self.house.lock().await;
-        agree(&mut world, SetClientStatus { clients, status, record }.into()).await;
+        let mut ledger = self.ledger.lock().await;
+        ledger.pass_proposal(SetClientStatus { clients, status, record }.into());
     }
 
     /// Erases what is due, as the compliance server does each day.
@@ -434,19 +407,18 @@ impl Bank {
 
     /// Two compliance officers clear what waits for them.
     pub(crate) async fn clear(&self, about: About, check: Check, record: Digest) {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
-        agree(&mut world, ProposedClearance { about, check, record }.into()).await;
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
+        ledger.pass_proposal(ProposedClearance { about, check, record }.into());
     }
 
     /// Every answer in the log.
     async fn answered(&self) -> Vec<Answered> {
-        let log = self.house.lock().await.reader();
-        let entries = log.read_from(Position::FIRST, 1000).await.unwrap();
-        let events = entries.iter().flat_map(|record| read(record).events);
+        let ledger = self.ledger.lock().await;
+        let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
         let answers = events.filter_map(|(_, event)| {
             let Event::Clearance(ClearanceEvent::Answered(answered)) = event else { return None };
-            Some(answered)
+            Some(answered.clone())
         });
         answers.collect()
     }
@@ -490,49 +462,41 @@ impl Bank {
 
     /// The client asks for transfer 1, and says who has the address.
     pub(crate) async fn pay(&self, name: &str, holder: Holder) -> About {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
-        let intent = world.intent(ETH, 1, HALF, 100_000_000_000_000);
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
+        let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
         let person = Person { names: vec![name.to_owned()], ..Person::default() };
         let network = ETH.network;
         let address = intent.destination.clone();
         self.desk().name(CLIENT, Payee { network, address, person, holder }).unwrap();
-        world.request(intent, 1).await.unwrap();
+        ledger.request_withdrawal(intent, 1).unwrap();
         About::Transfer(transfer(1))
     }
 
     /// A transaction pays this to the client's address. Enough blocks follow.
     pub(crate) async fn receive(&self, txid: &str, amount: u128, from: &Address) -> About {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
         let deposit = DepositId::of(ETH.network, txid);
         let seen = DepositSeen {
-            wallet: ETH.wallet(),
-            address: world.eth.deposit.clone(),
-            account: ETH.account(),
-            asset: ETH.network.native_asset(),
-            amount: Amount::new(amount),
-            origin: Origin::Payment,
             place: txid.to_owned(),
-            block: block(3),
             senders: Some([from.clone()].into()),
+            ..ledger.deposit_seen(ETH, 3, amount)
         };
-        world.act(Command::SeeDeposit { deposit, seen }).await.unwrap();
-        world.act(Command::CreditDeposit { deposit, confirmations: 2 }).await.unwrap();
+        ledger.run(Command::SeeDeposit { deposit, seen });
+        ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
         About::Deposit(deposit)
     }
 
     /// What the custody server does once transfer 1 is cleared, up to its transaction's confirmation. Returns that.
     pub(crate) async fn carry_out(&self) -> String {
-        let mut world = self.house.lock().await;
-        keep_time(&world);
-        world.act(Command::ClearTransfer { transfer: transfer(1) }).await.unwrap();
-        for approver in 0..2 {
-            world.answer(question(1), approver, Answer::Approve).await.unwrap();
-        }
-        let intent = world.intent(ETH, 1, HALF, 100_000_000_000_000);
-        pay(&mut world, &intent, 7).await;
-        let Transfer::Confirmed(payment) = &world.state.transfers[&transfer(1)] else {
+        let mut ledger = self.ledger.lock().await;
+        keep_time(&mut ledger);
+        ledger.run(Command::ClearTransfer { transfer: transfer(1) });
+        ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+        let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
+        complete_withdrawal(&mut ledger, &intent, ETH_SEED);
+        let Transfer::Confirmed(payment) = &ledger.state.transfers[&transfer(1)] else {
             unreachable!("it was confirmed")
         };
         payment.confirmed.transaction.clone()

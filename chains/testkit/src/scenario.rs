@@ -1,0 +1,156 @@
+//! The scenario's log at each of its stages, from [`genesis_only`] to [`sample_with_book_transfer`].
+
+use crate::{
+    Steps as _,
+    ids::{ETH, LTC, SECURITY_OFFICER, TestWallet, signer, transfer, transfer_proposal},
+    signing::{ETH_SEED, HIGHEST_COST, WalletKeys, real_keys, signed_tx, unsigned_tx},
+    witnesses::witness_secret,
+};
+use strongroom_domain::{
+    Branch, Bytes, Command, Intent, PersonId,
+    charter::{CharterText, Enrolment, Role},
+    key::{Proven, RoundPublished},
+    policy::Policy,
+    statement,
+    wallet::Tier,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::confirm_key,
+    genesis::{
+        allowlisted, charter_for, genesis_command, link, person, policy_for, quorum,
+        simulated_signer,
+    },
+    names::{ANN, BEN, CAT, CLIENT, LOG, MAKER, key_of, label, public},
+};
+use uuid::Uuid;
+
+/// Half an ether, in wei.
+pub const HALF: u128 = 500_000_000_000_000_000;
+
+/// A log with only its genesis entry.
+pub fn genesis_only() -> TestLedger {
+    initialize(&real_keys(), 0)
+}
+
+/// A log with both wallets, their keys, accounts and addresses, but no funds.
+pub fn unfunded() -> TestLedger {
+    unfunded_with(&real_keys())
+}
+
+/// Like [`unfunded`], with these keys for [`LTC`] and [`ETH`].
+pub fn unfunded_with(keys: &[WalletKeys; 2]) -> TestLedger {
+    create_wallets(initialize(keys, 0), keys)
+}
+
+/// A log in which both wallets are funded, withdrawal 1 is confirmed, and withdrawal 2 has one of its two approvals.
+pub fn sample() -> TestLedger {
+    transact(unfunded())
+}
+
+/// Like [`sample`], but a second later: a different valid history with the same keys.
+pub fn rewritten_sample() -> TestLedger {
+    let keys = real_keys();
+    transact(create_wallets(initialize(&keys, 1), &keys))
+}
+
+/// Like [`sample`], and the last entry moves 300 base units of the client's LTC to another client.
+pub fn sample_with_book_transfer() -> TestLedger {
+    let mut ledger = sample();
+    let other = ledger.open_for_another_client(1);
+    ledger.book_transfer("trades", &[(LTC.account(), 300)], &[(other, 300)]);
+    ledger
+}
+
+/// Takes withdrawal 1, of [`HALF`] an ether, from approved to confirmed. The key of `seed` signs it.
+pub fn complete_withdrawal(ledger: &mut TestLedger, intent: &Intent, seed: u8) {
+    let unsigned = unsigned_tx(intent, 0);
+    ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
+    let signed = signed_tx(&unsigned, seed);
+    ledger.record_signed(1, signed.raw, signed.id).unwrap();
+    ledger.run(Command::RecordBroadcast { transfer: transfer(1), attempt: 1 });
+    ledger.confirm_transfer(1, HALF, 40_000_000_000_000, 0).unwrap();
+}
+
+fn initialize(keys: &[WalletKeys; 2], delay_s: u64) -> TestLedger {
+    let mut ledger = TestLedger::empty();
+    // Each entry gets its own microsecond, so that a time identifies it.
+    ledger.tick_us = 1;
+    ledger.actor = "worker";
+    ledger.wait(delay_s);
+    ledger.run(genesis_command(pinned_governance(keys)));
+    ledger
+}
+
+/// [`charter_for`], with the overrides that the golden files require.
+fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> CharterText {
+    let allowlist = vec![
+        allowlisted(LTC.network, ltc.destination.clone(), "exchange-ltc"),
+        allowlisted(ETH.network, eth.destination.clone(), "exchange-eth"),
+    ];
+    let policy = Policy {
+        confirmations: [(LTC.network, 2), (ETH.network, 2)].into(),
+        bookings: quorum(2, "board"),
+        ..policy_for(allowlist, [LTC, ETH].map(|ids| (ids.asset(), 10_u128.pow(17))))
+    };
+    let signers = (1..=4).map(|n| Enrolment {
+        id: signer(n),
+        identity_key: public(&key_of(signer(n).0)),
+        sealing_key: Bytes(vec![7; 32]),
+        link: link(&witness_secret(n)),
+        ..simulated_signer(n)
+    });
+    let mut people = vec![
+        person(MAKER, &[Role::Initiator], &[]),
+        person(SECURITY_OFFICER, &[Role::Officer], &[]),
+    ];
+    people.extend([ANN, BEN, CAT].map(|id| person(id, &[Role::Approver], &["board"])));
+    people.push(person(PersonId(Uuid::from_u128(0xad)), &[Role::Administrator], &[]));
+    CharterText { name: label("house"), people, ..charter_for(LOG, signers.collect(), policy) }
+}
+
+fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestLedger {
+    for (ids, keys) in [(LTC, ltc), (ETH, eth)] {
+        create_key(&mut ledger, ids, keys);
+        let (account, asset) = (ids.account(), ids.asset());
+        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER });
+        let (wallet, network, key) = (ids.wallet(), ids.network, ids.key());
+        ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER });
+        ledger.derive_address(ids, Branch::Deposit, 0, keys.deposit.clone()).unwrap();
+    }
+    ledger.derive_address(LTC, Branch::Change, 0, ltc.change.clone()).unwrap();
+    ledger
+}
+
+fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
+    let (proposal, plan, key) = (ids.key_proposal(), ids.plan(), ids.key());
+    ledger.run(Command::RequestKey {
+        proposal,
+        plan: plan.clone(),
+        cosigners: Vec::new(),
+        maker: MAKER,
+        expires_at: ledger.in_an_hour(),
+    });
+    ledger.approve(proposal, &[ANN, BEN]);
+    for signer in plan.participants.iter().copied().filter(|_| plan.threshold > 1) {
+        let published = RoundPublished { signer, epoch: 1, round: 1, package: Bytes(vec![1, 2]) };
+        ledger.run(Command::PublishRound { key, published });
+    }
+    for signer in plan.participants {
+        ledger.run(confirm_key(LOG, key, signer, keys.public_key.clone(), Bytes::default()));
+    }
+    let signatures = vec![(keys.prove)(&statement::spend_proof(LOG, key, 1, &keys.public_key))];
+    ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
+}
+
+fn transact(mut ledger: TestLedger) -> TestLedger {
+    ledger.receive(ETH, 1, 2 * HALF);
+    ledger.receive(LTC, 2, 700_000);
+    let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
+    ledger.request_withdrawal(intent.clone(), 1).unwrap();
+    ledger.approve(transfer_proposal(1), &[ANN, CAT]);
+    complete_withdrawal(&mut ledger, &intent, ETH_SEED);
+    ledger.request_withdrawal(ledger.intent(LTC, 2, 5_000, 100), 2).unwrap();
+    ledger.approve(transfer_proposal(2), &[BEN]);
+    ledger
+}

@@ -1,0 +1,267 @@
+//! The steps with which tests continue the scenario.
+
+use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
+use strongroom_domain::{
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, Event, Intent,
+    PersonId, ProposalId, Refusal, Rule,
+    charter::{Machine, PeopleChange, Role},
+    deposit::{DepositSeen, Origin},
+    policy::{Label, Policy},
+    proposal::{Booking, Subject},
+    signer::{ProgramReport, Running},
+    statement::{self, Answer},
+    transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
+    wallet::{AddressDerived, Coin, OutPoint},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::{abstentions, spends, withdrawal_intent},
+    commands::block,
+    ledger::standing_policy,
+    names::{ANN, BEN, LOG, MAKER, key_of, label, public, sign},
+};
+use uuid::Uuid;
+
+/// The events of a step's last command, or the refusal that stopped it.
+pub type Outcome = Result<Vec<Event>, Refusal>;
+
+/// Steps on a ledger from [`crate::scenario`]. Amounts are in base units. A step that returns no [`Outcome`] must succeed.
+pub trait Steps {
+    /// The client's first deposit address in this wallet.
+    fn deposit_address(&self, ids: TestWallet) -> Address;
+    /// The allowlisted address on this wallet's network.
+    fn destination(&self, ids: TestWallet) -> Address;
+    /// The policy in force, with the next version number.
+    fn next_policy(&self) -> Policy;
+    /// Records `who`'s vote.
+    fn cast_vote(&mut self, proposal: ProposalId, who: PersonId, vote: Answer) -> Outcome;
+    /// Opens a proposal with this ID, and lets a quorum approve it.
+    fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome;
+    /// Like [`Self::try_pass`], with a new ID, for a proposal that must succeed.
+    fn pass_proposal(&mut self, subject: Subject) -> ProposalId;
+    /// Approves and enacts a policy.
+    fn pass_policy(&mut self, policy: Policy);
+    /// Enrolls a service account for 30 days. Its key is [`key_of`] its ID.
+    fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>);
+    /// Records the build that signer `n` reports, with an optional remote attestation.
+    fn report_build(&mut self, n: u8, running: Running, enclave: Option<Bytes>);
+    /// Records an address. A deposit address belongs to the client's account.
+    fn derive_address(
+        &mut self,
+        ids: TestWallet,
+        branch: Branch,
+        index: u32,
+        address: Address,
+    ) -> Outcome;
+    /// Opens an LTC account for the additional client `n`.
+    fn open_for_another_client(&mut self, n: u8) -> AccountId;
+    /// Proposes and approves a book transfer whose order date is today.
+    fn book_transfer(
+        &mut self,
+        external_id: &str,
+        from: &[(AccountId, u128)],
+        to: &[(AccountId, u128)],
+    ) -> ProposalId;
+    /// Deposit `n` to [`Self::deposit_address`], as a node reports it.
+    fn deposit_seen(&self, ids: TestWallet, n: u8, amount: u128) -> DepositSeen;
+    /// Records deposit `n` as unconfirmed.
+    fn see_deposit(&mut self, ids: TestWallet, n: u8, amount: u128) -> Outcome;
+    /// Confirms deposit `n`.
+    fn credit_deposit(&mut self, ids: TestWallet, n: u8) -> Outcome;
+    /// Records and confirms deposit `n`.
+    fn receive(&mut self, ids: TestWallet, n: u8, amount: u128);
+    /// The intent of withdrawal `n` to [`Self::destination`].
+    fn intent(&self, ids: TestWallet, n: u8, amount: u128, max_fee: u128) -> Intent;
+    /// Requests withdrawal `n`. Its proposal expires in an hour.
+    fn request_withdrawal(&mut self, intent: Intent, n: u8) -> Outcome;
+    /// Authorizes an attempt of transfer `n`. See [`spends`] for its funds.
+    fn authorize_attempt(&mut self, n: u8, attempt: u32, unsigned: Bytes, fee: u128) -> Outcome;
+    /// Records that signer 1 refused the first attempt.
+    fn refuse_attempt(&mut self, n: u8) -> Outcome;
+    /// Records the signed transaction of the first attempt.
+    fn record_signed(&mut self, n: u8, raw: Bytes, txid: String) -> Outcome;
+    /// Confirms the first attempt. `change` is the amount of its change output, or 0 if it has none.
+    fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome;
+    /// Fails transfer `n`, with the abstentions of all signers that its attempts named.
+    fn fail_transfer(&mut self, n: u8, reason: String) -> Outcome;
+}
+
+impl Steps for TestLedger {
+    fn deposit_address(&self, ids: TestWallet) -> Address {
+        let first = self.history.iter().find_map(|recorded| {
+            let Command::DeriveAddress { wallet, derived } = &recorded.command else { return None };
+            (*wallet == ids.wallet()).then(|| derived.address.clone())
+        });
+        first.unwrap()
+    }
+
+    fn destination(&self, ids: TestWallet) -> Address {
+        let allowlist = &self.state.charter.in_force().unwrap().policy.destinations;
+        allowlist.iter().find(|entry| entry.network == ids.network).unwrap().address.clone()
+    }
+
+    fn next_policy(&self) -> Policy {
+        let policy = standing_policy(self);
+        Policy { version: policy.version + 1, ..policy }
+    }
+
+    fn cast_vote(&mut self, proposal: ProposalId, who: PersonId, vote: Answer) -> Outcome {
+        self.execute(self.answer(proposal, who, vote))
+    }
+
+    fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome {
+        let expires_at = self.now.plus_seconds(600);
+        self.execute(Command::Propose { proposal, subject, maker: MAKER, expires_at })?;
+        self.cast_vote(proposal, ANN, Answer::Approve)?;
+        self.cast_vote(proposal, BEN, Answer::Approve)
+    }
+
+    fn pass_proposal(&mut self, subject: Subject) -> ProposalId {
+        let position = u128::from(self.state.head.position.get());
+        let proposal =
+            subject.proposal_id().unwrap_or(ProposalId(Uuid::from_u128(0xb000 + position)));
+        self.try_pass(proposal, subject).unwrap();
+        proposal
+    }
+
+    fn pass_policy(&mut self, policy: Policy) {
+        let proposal = self.pass_proposal(Subject::PolicyChange(policy));
+        self.run(Command::EnactPolicy { proposal });
+    }
+
+    fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>) {
+        self.pass_proposal(Subject::People(PeopleChange::EnrolMachine(Machine {
+            id,
+            key: public(&key_of(id.0)),
+            roles: [role].into(),
+            scopes: scope.into_iter().collect(),
+            networks: Vec::new(),
+            expires_at: self.now.plus_seconds(30 * 86_400),
+        })));
+    }
+
+    fn report_build(&mut self, n: u8, running: Running, enclave: Option<Bytes>) {
+        let (signer, at) = (signer(n), self.now);
+        let signature = sign(&key_of(signer.0), &statement::program(LOG, signer, &running, at));
+        let report = ProgramReport { running, enclave, at, signature };
+        self.run(Command::ReachSigner { signer, report });
+    }
+
+    fn derive_address(
+        &mut self,
+        ids: TestWallet,
+        branch: Branch,
+        index: u32,
+        address: Address,
+    ) -> Outcome {
+        let account = matches!(branch, Branch::Deposit).then(|| ids.account());
+        let derived = AddressDerived { address, path: AddressPath { branch, index }, account };
+        self.execute(Command::DeriveAddress { wallet: ids.wallet(), derived })
+    }
+
+    fn open_for_another_client(&mut self, n: u8) -> AccountId {
+        let account = AccountId(Uuid::from_u128(0xc000 + u128::from(n)));
+        let client = ClientId(Uuid::from_u128(0xd000 + u128::from(n)));
+        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), person: MAKER });
+        account
+    }
+
+    fn book_transfer(
+        &mut self,
+        external_id: &str,
+        from: &[(AccountId, u128)],
+        to: &[(AccountId, u128)],
+    ) -> ProposalId {
+        let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
+        self.pass_proposal(Subject::Book(Booking {
+            reference: label(external_id),
+            ordered: Date::of(self.now),
+            from: from.iter().map(part).collect(),
+            to: to.iter().map(part).collect(),
+        }))
+    }
+
+    fn deposit_seen(&self, ids: TestWallet, n: u8, amount: u128) -> DepositSeen {
+        DepositSeen {
+            wallet: ids.wallet(),
+            address: self.deposit_address(ids),
+            account: ids.account(),
+            asset: ids.asset(),
+            amount: Amount::new(amount),
+            origin: Origin::Payment,
+            place: ids.deposit_place(n),
+            block: block(n),
+            senders: None,
+        }
+    }
+
+    fn see_deposit(&mut self, ids: TestWallet, n: u8, amount: u128) -> Outcome {
+        let seen = self.deposit_seen(ids, n, amount);
+        self.execute(Command::SeeDeposit { deposit: ids.deposit(n), seen })
+    }
+
+    fn credit_deposit(&mut self, ids: TestWallet, n: u8) -> Outcome {
+        self.execute(Command::CreditDeposit { deposit: ids.deposit(n), confirmations: 2 })
+    }
+
+    fn receive(&mut self, ids: TestWallet, n: u8, amount: u128) {
+        self.see_deposit(ids, n, amount).unwrap();
+        self.credit_deposit(ids, n).unwrap();
+    }
+
+    fn intent(&self, ids: TestWallet, n: u8, amount: u128, max_fee: u128) -> Intent {
+        let (account, wallet, to) = (ids.account(), ids.wallet(), self.destination(ids));
+        Intent {
+            reference: (n == ORDER).then(|| label(EXTERNAL_ID)),
+            ..withdrawal_intent(transfer(n), account, wallet, ids.asset(), to, amount, max_fee)
+        }
+    }
+
+    fn request_withdrawal(&mut self, intent: Intent, n: u8) -> Outcome {
+        let (proposal, expires_at) = (transfer_proposal(n), self.in_an_hour());
+        self.execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+    }
+
+    fn authorize_attempt(&mut self, n: u8, attempt: u32, unsigned: Bytes, fee: u128) -> Outcome {
+        let transfer = transfer(n);
+        let request = self.state.transfers.get(&transfer).and_then(|transfer| transfer.request());
+        let is_ether = request.is_some_and(|request| request.intent.asset == ETH.asset());
+        let ids = if is_ether { ETH } else { LTC };
+        let spends = spends(&self.state, ids.wallet(), transfer);
+        let plan = ids.plan();
+        let signers = plan.participants.into_iter().take(plan.threshold.into()).collect();
+        let fee = Amount::new(fee);
+        let attempt = AttemptAuthorised { attempt, unsigned, fee, key: ids.key(), signers };
+        self.execute(Command::AuthoriseAttempt { transfer, attempt, spends })
+    }
+
+    fn refuse_attempt(&mut self, n: u8) -> Outcome {
+        let (rule, reason) = (Rule::SignerExpired, "too late".to_owned());
+        let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
+        self.execute(Command::RecordRefusal { transfer: transfer(n), refused })
+    }
+
+    fn record_signed(&mut self, n: u8, raw: Bytes, txid: String) -> Outcome {
+        let signed = AttemptSigned { attempt: 1, raw, transaction: txid };
+        self.execute(Command::RecordSigned { transfer: transfer(n), signed })
+    }
+
+    fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome {
+        let stored = self.state.transfers.get(&transfer(n));
+        let signed = stored.and_then(|transfer| transfer.attempts()?.signed.as_ref());
+        let transaction = signed.map(|signed| signed.transaction.clone()).unwrap_or_default();
+        let outpoint = OutPoint { txid: transaction.clone().into(), vout: 1 };
+        let path = AddressPath { branch: Branch::Change, index: 0 };
+        let utxo = (change > 0).then(|| Coin::new(outpoint, Amount::new(change), path));
+        let (block, paid, fee) = (block(n), Amount::new(paid), Amount::new(fee));
+        let confirmed =
+            Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };
+        let change = utxo.into_iter().collect();
+        self.execute(Command::ConfirmTransfer { transfer: transfer(n), confirmed, change })
+    }
+
+    fn fail_transfer(&mut self, n: u8, reason: String) -> Outcome {
+        let abstentions = abstentions(&self.state, transfer(n));
+        self.execute(Command::FailTransfer { transfer: transfer(n), reason, abstentions })
+    }
+}

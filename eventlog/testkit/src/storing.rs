@@ -1,0 +1,21 @@
+//! Stores entries that a test built in memory, such as those of a `TestLedger`.
+
+use strongroom_eventlog::export::{Pair, Writer};
+use strongroom_store::{Append, AppendLog, ENTRIES_LIMIT};
+
+/// Appends the entries after the log's head. `entries` is the whole history, from the genesis entry on.
+pub async fn append_missing(log: &dyn AppendLog, entries: &[Pair]) {
+    let stored = usize::try_from(log.head().position.get()).unwrap();
+    for chunk in entries[stored..].chunks(ENTRIES_LIMIT) {
+        log.append(Append { entries: chunk.to_vec(), idempotency: None }).await.unwrap();
+    }
+}
+
+/// The contents of an export file with these entries, which need not be valid.
+pub fn export_bytes(entries: &[Pair]) -> Vec<u8> {
+    let mut writer = Writer::new(Vec::new());
+    for pair in entries {
+        writer.write(&pair.entry, &pair.payload).unwrap();
+    }
+    writer.finish().unwrap()
+}

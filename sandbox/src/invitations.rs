@@ -44,8 +44,7 @@ impl Desk {
     /// Proposes a change of people, and approves it.
     pub fn change_people(&self, change: &Value) {
         let proposal = json!({ "subject": { "people": change } });
-        let answer = self.initiator().post("/proposals", &proposal).ok();
-        self.approve(&text(&answer, "proposal"));
+        self.post_and_approve("/proposals", &proposal);
     }
 
     fn invitation(&self) -> Invitation {

@@ -243,8 +243,7 @@ impl Desk {
 
     /// Adds destinations to the allowlist with an approved policy change.
     pub fn allow(&self, destinations: &[(Network, String)]) {
-        let client = self.initiator();
-        let mut policy = client.get("/policy").ok()["policy"].take();
+        let mut policy = self.policy();
         let destinations_before = policy["destinations"].as_array().expect("a list").clone();
         let mut allowed = destinations_before.clone();
         for (network, address) in destinations {
@@ -264,7 +263,7 @@ impl Desk {
 
     /// Adds a rule to the policy: its id, and what it demands of every withdrawal.
     pub fn add_rule(&self, id: &str, demand: &Value) {
-        let mut policy = self.initiator().get("/policy").ok()["policy"].take();
+        let mut policy = self.policy();
         let rules = policy["rules"].as_array_mut().expect("a list");
         rules.push(json!({"id": id, "scope": {}, "demand": demand}));
         self.enact(policy);
@@ -288,8 +287,7 @@ impl Desk {
     }
 
     pub fn admit_with_decimals(&self, token: Asset, id: &str, token_decimals: u8) {
-        let policy = self.initiator().get("/policy").ok()["policy"].take();
-        let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
+        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let id: TokenId = id.parse().expect("an id");
         let (decimals, min_sweep) =
             if id.is_collection() { (0, 1) } else { (token_decimals, 1_000) };
@@ -311,7 +309,7 @@ impl Desk {
 
     /// Demands that the compliance server reads a sanctions list. Nothing is paid to an address on it.
     pub fn need_list(&self, list: &str) {
-        let mut policy = self.initiator().get("/policy").ok()["policy"].take();
+        let mut policy = self.policy();
         policy["compliance"] = json!({
             "lists": { "need": [list], "max_age_s": 172_800, "names_at": 92 },
             "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
@@ -321,8 +319,7 @@ impl Desk {
 
     /// Makes this account pay the fees of transfers within wallets on its network.
     pub fn keep_up(&self, payer: &Custody) {
-        let policy = self.initiator().get("/policy").ok()["policy"].take();
-        let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
+        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let (_, _, cap) = amounts(payer.network);
         let per_day = Amount::new(cap.checked_mul(100).expect("a sum"));
         let account = payer.account.parse().expect("an id");
@@ -336,8 +333,7 @@ impl Desk {
     /// its address `funding`, and it may open channels to `peer`.
     fn keep_node(&self, cover: &Custody, funding: &str, peer: &str) {
         let network = LightningNetwork::NETWORK;
-        let policy = self.initiator().get("/policy").ok()["policy"].take();
-        let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
+        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let (_, _, cap) = amounts(network);
         let per_day = Amount::new(cap.checked_mul(100).expect("a sum"));
         let account = cover.account.parse().expect("an id");
@@ -357,8 +353,7 @@ impl Desk {
     /// Lets a wallet send what is above `max` to a colder one, which refills it up to `keep` if it
     /// has less than `low`.
     pub fn limit(&self, hot: &Custody, colder: &Custody, [max, keep, low]: [u128; 3]) {
-        let policy = self.initiator().get("/policy").ok()["policy"].take();
-        let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
+        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
@@ -406,15 +401,15 @@ impl Desk {
     pub fn wait_for(&self, transfer: &str, states: &[&str]) -> Value {
         let reached =
             |story: &Value| states.iter().any(|state| story["transaction"]["state"] == *state);
-        self.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, reached)
+        self.await_transfer(transfer, reached)
     }
 
-    /// Waits until a transfer gives a reason with this word for waiting.
-    pub fn waits_for(&self, transfer: &str, word: &str) {
+    /// Waits until a transfer gives a reason with this word for waiting, and returns its details.
+    pub fn waits_for(&self, transfer: &str, word: &str) -> Value {
         let waits = |story: &Value| {
             story["transaction"]["waiting"].as_str().is_some_and(|reason| reason.contains(word))
         };
-        self.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, waits);
+        self.await_transfer(transfer, waits)
     }
 
     /// Runs `strongroom-replay`. Returns its exit code and output.
@@ -503,9 +498,7 @@ impl Deployment {
             FundsModel::Outputs => self.networks.cardano().replace(BLOCKS),
         }
         for Custody { account, .. } in [coins, tokens] {
-            let path = format!("/accounts/{account}");
-            let is_empty = |account: &Value| account["account"]["available"] == "0";
-            self.desk.initiator().wait(&path, TIMEOUT, is_empty);
+            self.desk.await_available(account, 0);
         }
     }
 
@@ -528,10 +521,7 @@ impl Deployment {
     fn credit(&self, custody: &Custody, more: u128, pay: impl FnOnce()) {
         let wanted = self.desk.available(&custody.account).checked_add(more).expect("a sum");
         pay();
-        let path = format!("/accounts/{}", custody.account);
-        self.desk.initiator().wait(&path, TIMEOUT, |account| {
-            account["account"]["available"] == wanted.to_string().as_str()
-        });
+        self.desk.await_available(&custody.account, wanted);
     }
 
     /// Mines blocks until the wallet has moved an asset from a client's address to its own address,
@@ -559,9 +549,7 @@ impl Deployment {
     /// Makes a complete withdrawal of a token.
     pub fn withdraw_token(&self, payment: &Payment, token: Asset) -> Value {
         let request = self.desk.request_token(payment, token);
-        let answer = self.desk.initiator().post("/transactions", &request).ok();
-        self.desk.approve(&text(&answer, "proposal"));
-        self.settle(payment.custody.network, &text(&answer, "transaction"))
+        self.settle(payment.custody.network, &self.desk.start_transfer(&request))
     }
 
     /// Pays to the deposit address, and mines until the payment is final.
@@ -600,7 +588,7 @@ impl Deployment {
     pub fn held_deposit(&self, custody: &Custody, from: usize) -> Value {
         self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
         self.networks.mine(custody.network, FINAL);
-        let auditor = self.desk.client(&self.desk.institution.auditor);
+        let auditor = self.desk.auditor();
         let held = |deposits: &Value| deposits["items"].get(0).cloned();
         let deposits =
             auditor.wait("/deposits?state=checking", TIMEOUT, |deposits| held(deposits).is_some());
@@ -655,7 +643,7 @@ impl Deployment {
     /// Fetches the receipt of a transfer from the server, and verifies it with `strongroom-replay`
     /// under the policy in the log's charter. Returns the file and the program's output.
     pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
-        let client = self.desk.client(&self.desk.institution.auditor);
+        let client = self.desk.auditor();
         let story = client.get(&format!("/transactions/{transfer}")).ok();
         let entries = story["entries"].as_array().expect("a list");
         let entry = entries.iter().find(|entry| entry["kind"] == kind);
@@ -688,7 +676,7 @@ impl Deployment {
     /// Checks that the server finds no difference between the log and a network's chain.
     pub fn agrees_with_its_chain(&mut self, network: Network) {
         self.reconcile();
-        let client = self.desk.client(&self.desk.institution.officer);
+        let client = self.desk.security_officer();
         let last = |status: &Value| {
             let mut comparisons = status["comparisons"].as_array()?.iter();
             let of_network =
@@ -713,7 +701,7 @@ impl Deployment {
     pub fn prove_reserves_into(&self, name: &str) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves();
         let sealed = json!({"epoch": epoch, "unproven": 0});
-        self.desk.client(&self.desk.institution.officer).post("/reserves/seal", &sealed).ok();
+        self.desk.security_officer().post("/reserves/seal", &sealed).ok();
         self.export_reserves(name)
     }
 
@@ -733,7 +721,7 @@ impl Deployment {
 
     /// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
     fn open_reserves(&self) -> Value {
-        let client = self.desk.client(&self.desk.institution.officer);
+        let client = self.desk.security_officer();
         let proposal = json!({"subject": {"prove-reserves": {}}});
         let request = client.post("/proposals", &proposal).ok();
         self.desk.approve(&text(&request, "proposal"));
@@ -783,8 +771,7 @@ impl Deployment {
 
     /// Makes a complete withdrawal.
     pub fn withdraw(&self, payment: &Payment) -> Value {
-        let (transfer, proposal) = self.desk.ask(payment);
-        self.desk.approve(&proposal);
+        let transfer = self.desk.start_withdrawal(payment);
         self.settle(payment.custody.network, &transfer)
     }
 }

@@ -1,4 +1,4 @@
-//! Checks pages with axe-core, by WCAG 2.2 AA and its authors' own rules.
+//! Checks pages with axe-core, by WCAG 2.2 AA and its authors' own rules, and for horizontal overflow.
 
 use super::Browser;
 
@@ -25,5 +25,23 @@ impl Browser {
         let axe = axe.unwrap_or_else(|error| panic!("{AXE}: {error}: run scripts/install"));
         let faults = self.look(&format!("{axe}\n{CHECK}"));
         serde_json::from_value(faults).expect("texts")
+    }
+
+    /// Asserts that the page is no wider than its window.
+    pub fn assert_fits(&self) {
+        assert_eq!(self.horizontal_overflow(), None, "at {}", self.url());
+    }
+
+    /// Describes the overflowing elements if the page is wider than its window.
+    pub fn horizontal_overflow(&self) -> Option<String> {
+        let script = "
+            const { scrollWidth, clientWidth } = document.documentElement;
+            if (scrollWidth === clientWidth) return null;
+            const sticksOut = (element) => element.getBoundingClientRect().right > clientWidth + 0.5;
+            const outermost = [...document.body.querySelectorAll('*')]
+                .filter((element) => sticksOut(element) && !sticksOut(element.parentElement));
+            const shown = outermost.slice(0, 5).map((element) => element.outerHTML.slice(0, 120));
+            return `It scrolls sideways (${scrollWidth} px in ${clientWidth}): ${shown.join(' ')}`;";
+        self.look(script).as_str().map(str::to_owned)
     }
 }

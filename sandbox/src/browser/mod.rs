@@ -23,6 +23,7 @@ mod element;
 mod firefox;
 mod keyboard;
 mod session;
+mod sign_in;
 mod tampering_proxy;
 mod tasks;
 

@@ -103,7 +103,7 @@ impl ComplianceServer {
         desk.need_list("own");
         let has_it =
             |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());
-        desk.client(&desk.institution.auditor).wait("/lists", TIMEOUT, has_it);
+        desk.auditor().wait("/lists", TIMEOUT, has_it);
         let pages = format!("http://localhost:{port}");
         Self { pages, known_as, config, programs, _process: process }
     }

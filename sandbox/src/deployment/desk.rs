@@ -4,9 +4,11 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Client, Institution, Person, Programs};
+use super::{Client, Institution, Person, Programs, programs::output};
+use crate::journey::{TIMEOUT, text};
 
 /// The file in a deployment's folder that [`Desk::save`] writes.
 const FILE: &str = "desk.json";
@@ -55,5 +57,60 @@ impl Desk {
 
     pub fn client(&self, person: &Person) -> Client {
         Client::new(&self.url, &person.token_file)
+    }
+
+    /// Returns a client that is authenticated as the security officer.
+    pub fn security_officer(&self) -> Client {
+        self.client(&self.institution.officer)
+    }
+
+    /// Returns a client that is authenticated as the auditor.
+    pub fn auditor(&self) -> Client {
+        self.client(&self.institution.auditor)
+    }
+
+    /// Runs the CLI as the initiator. Returns its JSON output, or its standard error if it fails.
+    pub fn run_cli(&self, arguments: &[&str]) -> Result<Value, String> {
+        let config = self.institution.initiator.config(&self.url);
+        let output = output(self.programs.cli().args(arguments).arg("--config").arg(config));
+        if output.status.success() {
+            Ok(serde_json::from_slice(&output.stdout).expect("JSON"))
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
+        }
+    }
+
+    /// Posts a request as the initiator, and approves the proposal that it creates. Returns the response body.
+    pub fn post_and_approve(&self, path: &str, body: &Value) -> Value {
+        let response = self.initiator().post(path, body).ok();
+        self.approve(&text(&response, "proposal"));
+        response
+    }
+
+    /// Returns the policy in force, for the caller to edit and pass to [`Self::enact`].
+    pub fn policy(&self) -> Value {
+        self.initiator().get("/policy").ok()["policy"].take()
+    }
+
+    /// Proposes and approves the retirement of a signer that holds no key.
+    pub fn retire_signer(&self, signer: &str) {
+        let subject = json!({ "signers": { "retire": { "signer": signer } } });
+        self.post_and_approve("/proposals", &json!({ "subject": subject }));
+    }
+
+    /// Waits until the server is connected to an enrolled signer.
+    pub fn await_signer(&self, signer: &str) {
+        self.initiator().wait("/signers", TIMEOUT, |page| {
+            let mut rows = page["items"].as_array().expect("a list").iter();
+            rows.any(|row| row["signer"] == signer && row["state"] == "active")
+        });
+    }
+
+    /// Waits for an alert whose reason contains `substring`.
+    pub fn await_alert(&self, substring: &str) {
+        self.initiator().wait("/alarms", TIMEOUT, |alerts| {
+            let mut alerts = alerts.as_array().expect("a list").iter();
+            alerts.any(|alert| text(alert, "reason").contains(substring))
+        });
     }
 }

@@ -158,7 +158,7 @@ fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
 /// Enacts a policy by which programs approve bookings, and payouts to anybody from these two wallets. People still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
-    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+    let mut policy = desk.policy();
     let networks = [litecoin.network, ether.network];
     keep_people_to_the_list(&mut policy, networks);
     let destinations = policy["destinations"].as_array_mut().expect("a list");

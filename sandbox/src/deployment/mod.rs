@@ -32,6 +32,7 @@ mod regulator;
 mod robbery;
 mod server;
 mod signers;
+mod transfers;
 mod twins;
 
 pub use client::{Answer, Client};
@@ -51,9 +52,12 @@ pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
+pub use transfers::fee_paid;
 pub use twins::{Hang, give_twin, replicate, token};
 
 use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
 
 use crate::regtest::process::free_port;
 use founded::Founded;
@@ -70,9 +74,29 @@ pub struct Deployment {
     pub gate: Option<GateProcess>,
     /// Only after [`Self::enrol_observer`].
     observer: Option<ObserverProcess>,
+    /// Owns `root` if it is temporary. Declared last so that it outlives the processes that write to it.
+    temp_dir: Option<TempDir>,
 }
 
 impl Deployment {
+    /// Like [`Self::start`], in a temporary directory that is removed when the deployment is dropped.
+    pub fn temporary(networks: Networks) -> Self {
+        Self::in_temp_dir(|root| Self::start(root, networks))
+    }
+
+    /// Like [`Self::temporary`], but with its own users, keys and genesis entry, which is slower. `log` is the location
+    /// of an external event log.
+    pub fn temporary_with_new_genesis(networks: Networks, log: Option<&str>) -> Self {
+        Self::in_temp_dir(|root| Self::found(root, networks, None, log))
+    }
+
+    fn in_temp_dir(start: impl FnOnce(&Path) -> Self) -> Self {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let mut deployment = start(temp_dir.path());
+        deployment.temp_dir = Some(temp_dir);
+        deployment
+    }
+
     /// Starts everything in an empty folder, for the institution that all tests of this program share.
     pub fn start(root: &Path, networks: Networks) -> Self {
         let root = create_folder(root);
@@ -114,7 +138,8 @@ impl Deployment {
         let on = networks.all();
         let desk = Desk { programs, institution, url: server.url(), signers: ids, networks: on };
         desk.save(&root);
-        let mut deployment = Self { root, desk, networks, signers, server, gate, observer: None };
+        let mut deployment =
+            Self { root, desk, networks, signers, server, gate, observer: None, temp_dir: None };
         deployment.server.start();
         deployment.assert_ours();
         deployment
@@ -174,6 +199,36 @@ impl Deployment {
     /// The gate beside the Lightning node.
     pub fn gate(&mut self) -> &mut GateProcess {
         self.gate.as_mut().expect("start the networks with Lightning")
+    }
+
+    /// Sends a signal, such as `STOP` or `CONT`, to every signer.
+    pub fn signal_signers(&self, signal: &str) {
+        for signer in &self.signers {
+            signer.signal(signal);
+        }
+    }
+
+    /// Asserts that `strongroom-replay` verifies the event log.
+    pub fn verify_log(&self) {
+        let log = self.log_file().display().to_string();
+        let genesis = &self.desk.institution.genesis;
+        let (code, report) = self.desk.replay(&["verify", &log, "--genesis", genesis]);
+        assert_eq!(code, 0, "{report}");
+    }
+
+    /// Asserts that the event log is valid and that the server's projections match it.
+    pub fn audit(&self) {
+        self.verify_log();
+        let log = self.log_file().display().to_string();
+        let projections = self.server.data.join("read.db").display().to_string();
+        let (code, report) = self.desk.replay(&["compare", &log, &projections]);
+        assert_eq!(code, 0, "{report}");
+    }
+
+    /// Runs [`Self::audit`] and then [`Self::stop`], which is how most tests end.
+    pub fn audit_and_stop(&mut self) {
+        self.audit();
+        self.stop();
     }
 
     /// Kills the observer, and stops every other process cleanly.

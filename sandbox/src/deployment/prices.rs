@@ -42,13 +42,13 @@ impl Deployment {
         let process = Process::start(follow, &folder, || signed.exists());
 
         // The policy comes first, because the server doesn't submit a refused price again.
-        let mut policy = self.desk.initiator().get("/policy").ok()["policy"].take();
+        let mut policy = self.desk.policy();
         policy["prices"] = json!({ "key": key, "currency": "usd", "max_age_s": 86_400 });
         self.desk.enact(policy);
         self.server.add(&format!("\n[prices]\nfile = {signed:?}\n"));
         self.restart_server(|_| ());
         let has_all = |page: &Value| page["items"].get(prices.len() - 1).is_some();
-        self.desk.client(&self.desk.institution.auditor).wait("/prices", TIMEOUT, has_all);
+        self.desk.auditor().wait("/prices", TIMEOUT, has_all);
         TestPrices { _process: process }
     }
 }

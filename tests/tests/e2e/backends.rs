@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
-use strongroom_sandbox::journey::{Payment, amounts};
+use strongroom_sandbox::journey::Payment;
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
     ReadLog as _, SqliteAudit, SqliteLog,
@@ -22,28 +22,14 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 #[test]
 fn a_standby_server_takes_over_and_finishes_payments() {
-    let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start();
     let location = cluster.database();
     let networks = Networks::without_bitcoin();
-    let mut strongroom = Deployment::found(root.path(), networks, None, Some(&location));
+    let mut strongroom = Deployment::temporary_with_new_genesis(networks, Some(&location));
     assert!(!strongroom.log_file().exists(), "the log is in the database alone");
-    let destinations: Vec<_> = (0..4).map(|_| strongroom.outside_address(NETWORK)).collect();
-    let allowed: Vec<_> =
-        destinations.iter().map(|destination| (NETWORK, destination.clone())).collect();
-    strongroom.desk.allow(&allowed);
-    let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
-    for _ in 0..2 {
-        strongroom.deposit(&custody, deposit);
-    }
-    let amount = amount / 10;
-    let payment = |destination: &String| {
-        let custody = custody.clone();
-        let destination = destination.clone();
-        Payment { custody, destination, amount, fee_cap }
-    };
-    let whole = strongroom.withdraw(&payment(&destinations[0]));
+    let payments =
+        strongroom.prepare_withdrawals::<4>(NETWORK, 2).map(|payment| payment.divided_by(10));
+    let whole = strongroom.withdraw(&payments[0]);
     assert_eq!(whole["transaction"]["state"], "confirmed");
 
     let folder = strongroom.root.join("standby");
@@ -58,9 +44,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     assert!(monitor("/healthz").is_some() && monitor("/readyz").is_none());
     assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 0\n"));
     let mut transfers = Vec::new();
-    for destination in &destinations[1..] {
-        let (transfer, proposal) = strongroom.desk.ask(&payment(destination));
-        strongroom.desk.approve(&proposal);
+    for payment in &payments[1..] {
+        let transfer = strongroom.desk.start_withdrawal(payment);
         transfers.push(transfer);
     }
     let acknowledged = strongroom.desk.initiator().get("/log/head").ok();
@@ -74,11 +59,11 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     for transfer in &transfers {
         strongroom.settle(NETWORK, transfer);
     }
-    for destination in &destinations {
+    for Payment { destination, amount, .. } in &payments {
         let received =
             strongroom.networks.utxo(NETWORK).must("getreceivedbyaddress", json!([destination, 1]));
         let received = received.as_f64().unwrap() * 100_000_000.0;
-        assert!((received - f64::from(u32::try_from(amount).unwrap())).abs() < 0.5, "{received}");
+        assert!((received - f64::from(u32::try_from(*amount).unwrap())).abs() < 0.5, "{received}");
     }
     assert!(monitor("/readyz").is_some());
     assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 1\n"));

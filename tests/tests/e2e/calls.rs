@@ -3,17 +3,14 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
-use strongroom_sandbox::deployment::{Client, Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, SETTLED, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };
-
-use super::spine::the_audit_agrees;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const ETHER: u128 = 1_000_000_000_000_000_000;
@@ -30,39 +27,10 @@ fn units(value: &Value, field: &str) -> u128 {
     text(value, field).parse().unwrap()
 }
 
-/// Mines until `is_reached` accepts the transfers of a wallet. Each transaction causes only the blocks that make it
-/// final, because otherwise a slow server would fall so far behind that the node forgets the balances.
-fn mine_until(strongroom: &Deployment, wallet: &str, is_reached: impl Fn(&[Value]) -> bool) {
-    let mined = RefCell::new(BTreeSet::new());
-    let path = format!("/transactions?wallet={wallet}&limit=100");
-    strongroom.desk.initiator().wait(&path, TIMEOUT, |page| {
-        let transfers = page["items"].as_array().unwrap();
-        for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
-            if mined.borrow_mut().insert(text(transfer, "txid")) {
-                strongroom.networks.mine(NETWORK, FINAL);
-            }
-        }
-        is_reached(transfers)
-    });
-}
-
-/// Mines until a call has this state, and its grant and revocation are confirmed if it has any.
-fn finish_call(strongroom: &Deployment, call: &str, state: &str) {
-    let path = format!("/transactions/{call}");
-    let story = strongroom.desk.initiator().wait(&path, TIMEOUT, |_| true);
-    mine_until(strongroom, &text(&story["transaction"], "wallet"), |transfers| {
-        let has_state =
-            |transfer: &Value| transfer["transaction"] == call && transfer["state"] == state;
-        let moves: Vec<_> =
-            transfers.iter().filter(|transfer| transfer["allows"] == call).collect();
-        transfers.iter().any(has_state)
-            && matches!(moves.len(), 0 | 2)
-            && moves.iter().all(|transfer| transfer["state"] == "confirmed")
-    });
-}
-
-struct Market {
-    strongroom: Deployment,
+/// Deploys and calls the test contracts for a fund and a bank, and compares their balances with the chain.
+struct Contracts {
+    desk: Desk,
+    node: Anvil,
     /// It begins with 5 ether and 1 000 USDC.
     fund: Custody,
     bank: Custody,
@@ -70,9 +38,8 @@ struct Market {
     addresses: BTreeMap<&'static str, String>,
 }
 
-impl Market {
-    fn open(root: &Path) -> Self {
-        let strongroom = Deployment::start(root, Networks::without_bitcoin());
+impl Contracts {
+    fn deploy(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
         let fund = desk.custody(NETWORK);
         let bank = desk.custody(NETWORK);
@@ -101,10 +68,10 @@ impl Market {
         }
         node.pay_token(&addresses["usdc"], &fund.address, 1_000 * DOLLAR);
         node.mine(FINAL);
-        let market = Self { strongroom, fund, bank, addresses };
-        market.admit_functions();
-        market.await_books();
-        market
+        let contracts = Self { desk: desk.clone(), node: node.shared(), fund, bank, addresses };
+        contracts.admit_functions();
+        contracts.await_books();
+        contracts
     }
 
     fn admit_functions(&self) {
@@ -132,17 +99,9 @@ impl Market {
             let address = &self.addresses[label.as_str()];
             json!({ "network": NETWORK, "address": address, "label": label, "calls": calls })
         });
-        let mut policy = self.officer().get("/policy").ok()["policy"].take();
+        let mut policy = self.desk.policy();
         policy["destinations"] = destinations.collect();
-        self.strongroom.desk.enact(policy);
-    }
-
-    fn node(&self) -> &Anvil {
-        &self.strongroom.networks.ethereum
-    }
-
-    fn officer(&self) -> Client {
-        self.strongroom.desk.client(&self.strongroom.desk.institution.officer)
+        self.desk.enact(policy);
     }
 
     /// The server opens a client's account in a token when the first one arrives.
@@ -150,7 +109,7 @@ impl Market {
         if asset(symbol).is_native() {
             return owner.account.clone();
         }
-        let client = self.strongroom.desk.client_id(owner).parse().unwrap();
+        let client = self.desk.client_id(owner).parse().unwrap();
         AccountId::of(client, asset(symbol)).to_string()
     }
 
@@ -169,23 +128,47 @@ impl Market {
         self.request(&self.fund, "vault.deposit", 100 * DOLLAR, "usdc")
     }
 
-    /// Sends a request and approves it. Returns the transfer.
-    fn order(&self, request: &Value) -> String {
-        let answer = self.strongroom.desk.initiator().post("/transactions", request).ok();
-        self.strongroom.desk.approve(&text(&answer, "proposal"));
-        text(&answer, "transaction")
+    /// Mines until `is_reached` accepts the transfers of a wallet. Each transaction causes only the blocks that make it
+    /// final, because otherwise a slow server would fall so far behind that the node forgets the balances.
+    fn mine_until(&self, wallet: &str, is_reached: impl Fn(&[Value]) -> bool) {
+        let mined = RefCell::new(BTreeSet::new());
+        let path = format!("/transactions?wallet={wallet}&limit=100");
+        self.desk.initiator().wait(&path, TIMEOUT, |page| {
+            let transfers = page["items"].as_array().unwrap();
+            for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
+                if mined.borrow_mut().insert(text(transfer, "txid")) {
+                    self.node.mine(FINAL);
+                }
+            }
+            is_reached(transfers)
+        });
+    }
+
+    /// Mines until a call has this state, and its grant and revocation are confirmed if it has any.
+    fn finish_call(&self, call: &str, state: &str) {
+        let path = format!("/transactions/{call}");
+        let story = self.desk.initiator().wait(&path, TIMEOUT, |_| true);
+        self.mine_until(&text(&story["transaction"], "wallet"), |transfers| {
+            let has_state =
+                |transfer: &Value| transfer["transaction"] == call && transfer["state"] == state;
+            let moves: Vec<_> =
+                transfers.iter().filter(|transfer| transfer["allows"] == call).collect();
+            transfers.iter().any(has_state)
+                && matches!(moves.len(), 0 | 2)
+                && moves.iter().all(|transfer| transfer["state"] == "confirmed")
+        });
     }
 
     /// Makes a whole call, and waits until the books have what it brought.
     fn call(&self, request: &Value) {
-        finish_call(&self.strongroom, &self.order(request), "confirmed");
+        self.finish_call(&self.desk.start_transfer(request), "confirmed");
         self.await_books();
     }
 
     /// Orders a deposit into the vault, and waits until the node has its grant, which no block has yet.
     fn begin_deposit(&self) -> String {
-        let call = self.order(&self.deposit_request());
-        self.officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
+        let call = self.desk.start_transfer(&self.deposit_request());
+        self.desk.security_officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
             page["items"].as_array().unwrap().iter().any(|transfer| transfer["allows"] == call)
         });
         call
@@ -193,46 +176,47 @@ impl Market {
 
     /// Orders a deposit that waits with an alarm while its allowance stands.
     fn deposit_into_paused_vault(&self) -> String {
-        self.node().behave(&self.addresses["vault"], Mode::Paused);
+        self.node.behave(&self.addresses["vault"], Mode::Paused);
         let call = self.begin_deposit();
-        self.node().mine(FINAL);
-        self.strongroom.desk.waits_for(&call, "the vault is paused");
-        self.await_alarm("the vault is paused");
+        self.node.mine(FINAL);
+        self.desk.waits_for(&call, "the vault is paused");
+        self.desk.await_alert("the vault is paused");
         assert_eq!(self.allowance("vault"), 100 * DOLLAR);
         call
     }
 
-    fn await_alarm(&self, words: &str) {
-        self.officer().wait("/alarms", TIMEOUT, |alarms| alarms.to_string().contains(words));
-    }
-
     fn allowance(&self, spender: &str) -> u128 {
-        self.node().allowance(&self.addresses["usdc"], &self.fund.address, &self.addresses[spender])
+        self.node.allowance(&self.addresses["usdc"], &self.fund.address, &self.addresses[spender])
     }
 
     fn on_chain(&self, owner: &Custody, symbol: &str) -> u128 {
         if asset(symbol).is_native() {
-            return self.node().balance(&owner.address);
+            return self.node.balance(&owner.address);
         }
-        self.node().token_balance(&self.addresses[symbol], &owner.address)
+        self.node.token_balance(&self.addresses[symbol], &owner.address)
     }
 
     fn await_available(&self, owner: &Custody, symbol: &str, amount: u128) {
         let path = format!("/accounts/{}", self.account(owner, symbol));
-        if amount > 0 || self.officer().get(&path).status != 404 {
-            self.officer()
+        if amount > 0 || self.desk.security_officer().get(&path).status != 404 {
+            self.desk
+                .security_officer()
                 .wait(&path, TIMEOUT, |page| units(&page["account"], "available") == amount);
         }
     }
 
     fn await_holding(&self, owner: &Custody, symbol: &str) {
         let expected = self.on_chain(owner, symbol);
-        self.officer().wait(&format!("/wallets?key={}", owner.key), TIMEOUT, |page| {
-            let mut holdings = page["items"][0]["holdings"].as_array().unwrap().iter();
-            let holding = holdings.find(|holding| holding["asset"] == json!(asset(symbol)));
-            let sums = holding.map(|holding| &holding["custody"]);
-            sums.map_or(0, |sums| units(sums, "debits") - units(sums, "credits")) == expected
-        });
+        self.desk.security_officer().wait(
+            &format!("/wallets?key={}", owner.key),
+            TIMEOUT,
+            |page| {
+                let mut holdings = page["items"][0]["holdings"].as_array().unwrap().iter();
+                let holding = holdings.find(|holding| holding["asset"] == json!(asset(symbol)));
+                let sums = holding.map(|holding| &holding["custody"]);
+                sums.map_or(0, |sums| units(sums, "debits") - units(sums, "credits")) == expected
+            },
+        );
     }
 
     /// Waits until all wallets and accounts have what the chain has.
@@ -246,7 +230,8 @@ impl Market {
             }
         }
         // The gas for allowances leaves the fund's wallet, but the bank's account.
-        let moves = self.officer().get("/transactions?state=confirmed&limit=100").ok();
+        let moves =
+            self.desk.security_officer().get("/transactions?state=confirmed&limit=100").ok();
         let upkeep: u128 = moves["items"]
             .as_array()
             .unwrap()
@@ -259,16 +244,15 @@ impl Market {
     }
 
     fn assert_refused(&self, request: &Value, rule: &str, words: &str) {
-        let answer = self.strongroom.desk.initiator().post("/transactions", request);
+        let answer = self.desk.initiator().post("/transactions", request);
         assert_eq!(answer.refused(), rule, "{answer:?}");
         assert!(answer.body.to_string().contains(words), "{answer:?}");
     }
 
-    fn close(mut self) {
+    /// Asserts that the ledger matches the chain and that no allowance remains.
+    fn assert_reconciled(&self) {
         self.await_books();
         assert_eq!([self.allowance("vault"), self.allowance("router")], [0, 0]);
-        self.strongroom.stop();
-        the_audit_agrees(&self.strongroom);
     }
 }
 
@@ -280,44 +264,50 @@ fn with_values(mut request: Value, values: Value) -> Value {
 /// `scripts/test` also runs this on geth.
 #[test]
 fn a_fund_and_an_issuer_use_contracts() {
-    let root = tempfile::tempdir().unwrap();
-    let mut market = Market::open(root.path());
-    market.strongroom.enrol_observer("");
-    market.strongroom.observer().start();
-    the_fund_invests(&market);
-    the_bank_issues(&market);
-    market.strongroom.agrees_with_its_chain(NETWORK);
-    the_reserves_have_the_positions(&market.strongroom);
-    market.close();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let contracts = Contracts::deploy(&strongroom);
+    strongroom.enrol_observer("");
+    strongroom.observer().start();
+    the_fund_invests(&contracts);
+    the_bank_issues(&contracts);
+    strongroom.agrees_with_its_chain(NETWORK);
+    the_reserves_have_the_positions(&strongroom);
+    contracts.assert_reconciled();
+    strongroom.stop();
+    strongroom.audit();
 }
 
-fn the_fund_invests(market: &Market) {
-    let fund = &market.fund;
-    market.call(&market.deposit_request());
-    assert_eq!(market.on_chain(fund, "vault"), 100 * DOLLAR);
+fn the_fund_invests(contracts: &Contracts) {
+    let fund = &contracts.fund;
+    contracts.call(&contracts.deposit_request());
+    assert_eq!(contracts.on_chain(fund, "vault"), 100 * DOLLAR);
 
     // The vault gains a tenth, and rounds in its own favour.
-    market.node().pay_token(&market.addresses["usdc"], &market.addresses["vault"], 10 * DOLLAR);
-    market.node().mine(1);
-    market.call(&market.request(fund, "vault.redeem", 60 * DOLLAR, "vault"));
-    assert_eq!(market.on_chain(fund, "usdc"), 966 * DOLLAR - 1);
+    contracts.node.pay_token(
+        &contracts.addresses["usdc"],
+        &contracts.addresses["vault"],
+        10 * DOLLAR,
+    );
+    contracts.node.mine(1);
+    contracts.call(&contracts.request(fund, "vault.redeem", 60 * DOLLAR, "vault"));
+    assert_eq!(contracts.on_chain(fund, "usdc"), 966 * DOLLAR - 1);
 
-    let swap = market.request(fund, "router.exactInputSingle", 500 * DOLLAR, "usdc");
-    market.call(&with_values(swap, json!({ "least": (ETHER / 2).to_string() })));
-    market.call(&market.request(fund, "weth.deposit", ETHER, "eth"));
-    market.call(&market.request(fund, "weth.withdraw", ETHER / 4, "weth"));
-    market.call(&market.request(fund, "pool", 2 * ETHER, "eth"));
+    let swap = contracts.request(fund, "router.exactInputSingle", 500 * DOLLAR, "usdc");
+    contracts.call(&with_values(swap, json!({ "least": (ETHER / 2).to_string() })));
+    contracts.call(&contracts.request(fund, "weth.deposit", ETHER, "eth"));
+    contracts.call(&contracts.request(fund, "weth.withdraw", ETHER / 4, "weth"));
+    contracts.call(&contracts.request(fund, "pool", 2 * ETHER, "eth"));
 }
 
-fn the_bank_issues(market: &Market) {
-    let bank = &market.bank;
-    let mint = market.request(bank, "usdx.mint", 0, "eth");
-    market.call(&with_values(mint, json!({ "new": (900 * DOLLAR).to_string() })));
-    market.call(&market.request(bank, "usdx.burn", 200 * DOLLAR, "usdx"));
-    let freeze = market.request(bank, "usdx.blacklist", 0, "eth");
-    market.call(&with_values(freeze, json!({ "whom": market.addresses["payee"] })));
-    let payment = market.request(bank, "payee", DOLLAR, "usdx");
-    market.assert_refused(&payment, "destination-rejects", "the issuer has frozen");
+fn the_bank_issues(contracts: &Contracts) {
+    let bank = &contracts.bank;
+    let mint = contracts.request(bank, "usdx.mint", 0, "eth");
+    contracts.call(&with_values(mint, json!({ "new": (900 * DOLLAR).to_string() })));
+    contracts.call(&contracts.request(bank, "usdx.burn", 200 * DOLLAR, "usdx"));
+    let freeze = contracts.request(bank, "usdx.blacklist", 0, "eth");
+    contracts.call(&with_values(freeze, json!({ "whom": contracts.addresses["payee"] })));
+    let payment = contracts.request(bank, "payee", DOLLAR, "usdx");
+    contracts.assert_refused(&payment, "destination-rejects", "the issuer has frozen");
 }
 
 fn the_reserves_have_the_positions(strongroom: &Deployment) {
@@ -342,167 +332,185 @@ fn the_reserves_have_the_positions(strongroom: &Deployment) {
 
 #[test]
 fn a_call_that_fails_leaves_no_allowance() {
-    let root = tempfile::tempdir().unwrap();
-    let market = Market::open(root.path());
-    wrong_requests_are_refused(&market);
-    a_reverted_call_costs_its_fee(&market);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let contracts = Contracts::deploy(&strongroom);
+    wrong_requests_are_refused(&contracts);
+    a_reverted_call_costs_its_fee(&contracts);
 
-    let cancelled = market.deposit_into_paused_vault();
+    let cancelled = contracts.deposit_into_paused_vault();
     let path = format!("/transactions/{cancelled}/cancel");
-    market.strongroom.desk.initiator().post(&path, &json!({})).ok();
-    finish_call(&market.strongroom, &cancelled, "cancelled");
-    assert_eq!(market.allowance("vault"), 0);
+    contracts.desk.initiator().post(&path, &json!({})).ok();
+    contracts.finish_call(&cancelled, "cancelled");
+    assert_eq!(contracts.allowance("vault"), 0);
 
-    a_freeze_of_everything_delays_the_revocation(&market);
-    let frozen = market.deposit_into_paused_vault();
-    let vault = json!({ "network": NETWORK, "address": market.addresses["vault"] });
+    a_freeze_of_everything_delays_the_revocation(&contracts);
+    let frozen = contracts.deposit_into_paused_vault();
+    let vault = json!({ "network": NETWORK, "address": contracts.addresses["vault"] });
     let freeze = json!({ "scope": { "destination": vault }, "reason": "the vault was hacked" });
-    market.officer().post("/freezes", &freeze).ok();
-    finish_call(&market.strongroom, &frozen, "failed");
-    assert_eq!(market.on_chain(&market.fund, "usdc"), 1_000 * DOLLAR);
-    market.close();
+    contracts.desk.security_officer().post("/freezes", &freeze).ok();
+    contracts.finish_call(&frozen, "failed");
+    assert_eq!(contracts.on_chain(&contracts.fund, "usdc"), 1_000 * DOLLAR);
+    contracts.assert_reconciled();
+    strongroom.stop();
+    strongroom.audit();
 }
 
-fn a_freeze_of_everything_delays_the_revocation(market: &Market) {
-    let desk = &market.strongroom.desk;
-    let call = market.deposit_into_paused_vault();
+fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
+    let desk = &contracts.desk;
+    let call = contracts.deposit_into_paused_vault();
     let order = json!({ "scope": "everything", "reason": "a report of theft" });
-    let freeze = text(&market.officer().post("/freezes", &order).ok(), "freeze");
-    market.await_alarm("allowance can't be changed");
+    let freeze = text(&contracts.desk.security_officer().post("/freezes", &order).ok(), "freeze");
+    contracts.desk.await_alert("allowance can't be changed");
     let proposal = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    desk.approve(&text(&desk.initiator().post("/proposals", &proposal).ok(), "proposal"));
-    finish_call(&market.strongroom, &call, "failed");
-    assert_eq!(market.allowance("vault"), 0);
+    desk.post_and_approve("/proposals", &proposal);
+    contracts.finish_call(&call, "failed");
+    assert_eq!(contracts.allowance("vault"), 0);
 }
 
-fn wrong_requests_are_refused(market: &Market) {
-    let fund = &market.fund;
-    let mint = market.request(fund, "usdx.mint", 0, "eth");
-    market.assert_refused(&mint, "call-invalid", "`new` is missing");
+fn wrong_requests_are_refused(contracts: &Contracts) {
+    let fund = &contracts.fund;
+    let mint = contracts.request(fund, "usdx.mint", 0, "eth");
+    contracts.assert_refused(&mint, "call-invalid", "`new` is missing");
     let whole_mint = with_values(mint, json!({ "new": "1" }));
-    market.assert_refused(&whole_mint, "destination-rejects", "not the issuer");
-    let other_client = Custody { wallet: fund.wallet.clone(), ..market.bank.clone() };
-    let wrap = market.request(&other_client, "weth.deposit", ETHER, "eth");
-    market.assert_refused(&wrap, "call-invalid", "a wallet of its own");
-    let payment = market.request(fund, "vault", DOLLAR, "usdc");
-    market.assert_refused(&payment, "destination-allowlist", "no plain payments");
-    let unlisted = market.request(fund, "vault.mint", DOLLAR, "usdc");
-    market.assert_refused(&unlisted, "destination-allowlist", "no such function");
+    contracts.assert_refused(&whole_mint, "destination-rejects", "not the issuer");
+    let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
+    let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
+    contracts.assert_refused(&wrap, "call-invalid", "a wallet of its own");
+    let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
+    contracts.assert_refused(&payment, "destination-allowlist", "no plain payments");
+    let unlisted = contracts.request(fund, "vault.mint", DOLLAR, "usdc");
+    contracts.assert_refused(&unlisted, "destination-allowlist", "no such function");
 }
 
-fn a_reverted_call_costs_its_fee(market: &Market) {
-    let desk = &market.strongroom.desk;
-    let ether_before = desk.available(&market.fund.account);
-    let call = market.begin_deposit();
-    market.node().mine(1);
+fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
+    let desk = &contracts.desk;
+    let ether_before = desk.available(&contracts.fund.account);
+    let call = contracts.begin_deposit();
+    contracts.node.mine(1);
     desk.wait_for(&call, &["broadcast"]);
-    market.node().behave_now(&market.addresses["vault"], Mode::Paused);
+    contracts.node.behave_now(&contracts.addresses["vault"], Mode::Paused);
     // The allowance ends at once, although the call fails only when its block is settled.
-    finish_call(&market.strongroom, &call, "broadcast");
-    assert_eq!(market.allowance("vault"), 0);
-    market.node().mine(SETTLED);
+    contracts.finish_call(&call, "broadcast");
+    assert_eq!(contracts.allowance("vault"), 0);
+    contracts.node.mine(SETTLED);
     desk.wait_for(&call, &["failed"]);
-    market.await_books();
-    assert!(desk.available(&market.fund.account) < ether_before);
+    contracts.await_books();
+    assert!(desk.available(&contracts.fund.account) < ether_before);
 }
 
 #[test]
 fn a_quorum_credits_what_a_contract_did_not_take() {
-    let root = tempfile::tempdir().unwrap();
-    let mut market = Market::open(root.path());
-    market.node().behave(&market.addresses["vault"], Mode::TakesHalf);
-    let call = market.begin_deposit();
-    finish_call(&market.strongroom, &call, "broadcast");
-    market.await_alarm("the call took 50");
-    assert_eq!(market.allowance("vault"), 0);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let contracts = Contracts::deploy(&strongroom);
+    contracts.node.behave(&contracts.addresses["vault"], Mode::TakesHalf);
+    let call = contracts.begin_deposit();
+    contracts.finish_call(&call, "broadcast");
+    contracts.desk.await_alert("the call took 50");
+    assert_eq!(contracts.allowance("vault"), 0);
 
-    market.node().behave(&market.addresses["vault"], Mode::Usual);
-    finish_call(&market.strongroom, &market.order(&market.deposit_request()), "confirmed");
-    market.await_available(&market.fund, "vault", 150 * DOLLAR);
-    market.strongroom.desk.waits_for(&call, "the call took 50");
+    contracts.node.behave(&contracts.addresses["vault"], Mode::Usual);
+    contracts
+        .finish_call(&contracts.desk.start_transfer(&contracts.deposit_request()), "confirmed");
+    contracts.await_available(&contracts.fund, "vault", 150 * DOLLAR);
+    contracts.desk.waits_for(&call, "the call took 50");
 
-    market.node().mine(SETTLED);
-    market.strongroom.desk.wait_for(&call, &["confirmed"]);
-    market.await_available(&market.fund, "usdc", 800 * DOLLAR);
-    market.strongroom.reconcile();
-    let page = market.officer().wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
+    contracts.node.mine(SETTLED);
+    contracts.desk.wait_for(&call, &["confirmed"]);
+    contracts.await_available(&contracts.fund, "usdc", 800 * DOLLAR);
+    strongroom.reconcile();
+    let page = contracts
+        .desk
+        .security_officer()
+        .wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
     let difference = text(&page["items"][0], "difference");
     let credit = json!({ "difference": difference, "amount": (50 * DOLLAR).to_string() });
     let proposal = json!({ "subject": { "credit-difference": credit } });
-    let answer = market.officer().post("/proposals", &proposal).ok();
-    market.strongroom.desk.approve(&text(&answer, "proposal"));
-    market.close();
+    let answer = contracts.desk.security_officer().post("/proposals", &proposal).ok();
+    contracts.desk.approve(&text(&answer, "proposal"));
+    contracts.assert_reconciled();
+    strongroom.stop();
+    strongroom.audit();
 }
 
 #[test]
 fn each_call_is_booked_once_whatever_else_happens() {
-    let root = tempfile::tempdir().unwrap();
-    let mut market = Market::open(root.path());
-    simultaneous_calls_take_turns(&market);
-    an_unwrap_shares_its_block(&market);
-    a_reorganisation_moves_an_unwrap(&market);
-    the_server_is_killed_while_an_allowance_stands(&mut market);
-    market.strongroom.agrees_with_its_chain(NETWORK);
-    market.close();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let contracts = Contracts::deploy(&strongroom);
+    simultaneous_calls_take_turns(&contracts);
+    an_unwrap_shares_its_block(&contracts);
+    a_reorganisation_moves_an_unwrap(&contracts);
+    the_server_is_killed_while_an_allowance_stands(&mut strongroom, &contracts);
+    strongroom.agrees_with_its_chain(NETWORK);
+    contracts.assert_reconciled();
+    strongroom.stop();
+    strongroom.audit();
 }
 
 /// Both deposits need the same allowance. The effects of the other two calls would cancel out in one block.
-fn simultaneous_calls_take_turns(market: &Market) {
-    let wrap = market.request(&market.fund, "weth.deposit", ETHER, "eth");
-    market.call(&wrap);
-    let unwrap = market.request(&market.fund, "weth.withdraw", ETHER, "weth");
-    let requests = [market.deposit_request(), market.deposit_request(), wrap, unwrap];
-    for call in requests.map(|request| market.order(&request)) {
-        finish_call(&market.strongroom, &call, "confirmed");
+fn simultaneous_calls_take_turns(contracts: &Contracts) {
+    let wrap = contracts.request(&contracts.fund, "weth.deposit", ETHER, "eth");
+    contracts.call(&wrap);
+    let unwrap = contracts.request(&contracts.fund, "weth.withdraw", ETHER, "weth");
+    let requests = [contracts.deposit_request(), contracts.deposit_request(), wrap, unwrap];
+    for call in requests.map(|request| contracts.desk.start_transfer(&request)) {
+        contracts.finish_call(&call, "confirmed");
     }
-    market.await_books();
-    assert_eq!(market.on_chain(&market.fund, "vault"), 200 * DOLLAR);
+    contracts.await_books();
+    assert_eq!(contracts.on_chain(&contracts.fund, "vault"), 200 * DOLLAR);
 }
 
-fn an_unwrap_shares_its_block(market: &Market) {
-    let fund = &market.fund;
-    let mut token_payment = market.request(fund, "payee", ETHER / 5, "weth");
+fn an_unwrap_shares_its_block(contracts: &Contracts) {
+    let fund = &contracts.fund;
+    let mut token_payment = contracts.request(fund, "payee", ETHER / 5, "weth");
     token_payment["fees_from"] = json!(fund.account);
     let transfers = [
-        market.order(&market.request(fund, "weth.withdraw", ETHER / 2, "weth")),
-        market.order(&market.request(fund, "payee", ETHER / 3, "eth")),
-        market.order(&token_payment),
+        contracts.desk.start_transfer(&contracts.request(fund, "weth.withdraw", ETHER / 2, "weth")),
+        contracts.desk.start_transfer(&contracts.request(fund, "payee", ETHER / 3, "eth")),
+        contracts.desk.start_transfer(&token_payment),
     ];
     for transfer in &transfers {
-        market.strongroom.desk.wait_for(transfer, &["broadcast"]);
+        contracts.desk.wait_for(transfer, &["broadcast"]);
     }
-    market.node().fund(&fund.address, ETHER / 7);
-    market.node().mine(1);
+    contracts.node.fund(&fund.address, ETHER / 7);
+    contracts.node.mine(1);
     assert_eq!(
-        market.node().must("eth_getBlockTransactionCountByNumber", json!(["latest"])),
+        contracts.node.must("eth_getBlockTransactionCountByNumber", json!(["latest"])),
         "0x4"
     );
-    market.node().mine(FINAL);
-    market.await_books();
+    contracts.node.mine(FINAL);
+    contracts.await_books();
 }
 
-fn a_reorganisation_moves_an_unwrap(market: &Market) {
-    let call = market.order(&market.request(&market.fund, "weth.withdraw", ETHER / 10, "weth"));
-    finish_call(&market.strongroom, &call, "confirmed");
-    market.await_books();
-    market.node().reorganise(FINAL);
+fn a_reorganisation_moves_an_unwrap(contracts: &Contracts) {
+    let call = contracts.desk.start_transfer(&contracts.request(
+        &contracts.fund,
+        "weth.withdraw",
+        ETHER / 10,
+        "weth",
+    ));
+    contracts.finish_call(&call, "confirmed");
+    contracts.await_books();
+    contracts.node.reorganise(FINAL);
     // The server takes the ether back, and submits the call again.
-    market.await_alarm("a reorganisation has undone the transfer");
-    finish_call(&market.strongroom, &call, "confirmed");
-    market.await_books();
+    contracts.desk.await_alert("a reorganisation has undone the transfer");
+    contracts.finish_call(&call, "confirmed");
+    contracts.await_books();
 }
 
-fn the_server_is_killed_while_an_allowance_stands(market: &mut Market) {
-    let call = market.begin_deposit();
-    market.strongroom.server.kill();
-    market.node().mine(FINAL);
-    assert_eq!(market.allowance("vault"), 100 * DOLLAR);
-    market.strongroom.server.start();
-    market.strongroom.desk.wait_for(&call, &["signing", "signed", "broadcast"]);
-    market.strongroom.server.kill();
-    market.node().mine(FINAL);
-    market.strongroom.server.start();
-    finish_call(&market.strongroom, &call, "confirmed");
-    market.await_books();
-    assert_eq!(market.on_chain(&market.fund, "vault"), 300 * DOLLAR);
+fn the_server_is_killed_while_an_allowance_stands(
+    strongroom: &mut Deployment,
+    contracts: &Contracts,
+) {
+    let call = contracts.begin_deposit();
+    strongroom.server.kill();
+    contracts.node.mine(FINAL);
+    assert_eq!(contracts.allowance("vault"), 100 * DOLLAR);
+    strongroom.server.start();
+    contracts.desk.wait_for(&call, &["signing", "signed", "broadcast"]);
+    strongroom.server.kill();
+    contracts.node.mine(FINAL);
+    strongroom.server.start();
+    contracts.finish_call(&call, "confirmed");
+    contracts.await_books();
+    assert_eq!(contracts.on_chain(&contracts.fund, "vault"), 300 * DOLLAR);
 }

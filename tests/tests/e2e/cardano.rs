@@ -2,10 +2,8 @@
 //! the blocks are those of a test node. An output with tokens also has ADA there, so it is credited as two deposits.
 
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{ALONG, FINAL, Payment, TIMEOUT, amounts, text};
-
-use super::spine::the_audit_agrees;
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::journey::{ALONG, FINAL, Payment, amounts, text};
 
 const NETWORK: Network = Network::CARDANO_PREPROD;
 const DEPOSITED: u128 = 5_000_000;
@@ -14,19 +12,10 @@ const PAID: u128 = 1_250_000;
 /// A minting policy, and the name USDX.
 const UNIT: &str = "abababababababababababababababababababababababababababab55534458";
 
-fn wait_for(strongroom: &Deployment, account: &str, available: u128) {
-    let path = format!("/accounts/{account}");
-    strongroom.desk.initiator().wait(&path, TIMEOUT, |account| {
-        account["account"]["available"] == available.to_string().as_str()
-    });
-}
-
 #[test]
 fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_cardano());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let mut strongroom = Deployment::temporary(Networks::with_cardano());
+    let destination = strongroom.allowlisted_address(NETWORK);
     let (deposit, _, fee_cap) = amounts(NETWORK);
     // More than any UTXO has, and the neighbour's is the largest.
     let amount = deposit * 3 / 2;
@@ -47,23 +36,20 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
         let id = text(&confirmed["transaction"], "txid");
         assert!(strongroom.node_knows(NETWORK, &id));
         assert_eq!(strongroom.networks.cardano().balance(&destination, "lovelace"), paid);
-        let fee: u128 = text(&confirmed["transaction"], "fee").parse().unwrap();
+        let fee = fee_paid(&confirmed);
         assert_eq!(strongroom.desk.available(&account), 2 * deposit - amount - fee);
     }
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn a_utxo_with_ada_and_a_token_is_two_deposits() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_cardano());
+    let mut strongroom = Deployment::temporary(Networks::with_cardano());
     let (ada, _, fee_cap) = amounts(NETWORK);
     let token: Asset = "cardano-preprod/usdx".parse().unwrap();
     let desk = &strongroom.desk;
     desk.admit(token, &format!("native:{UNIT}"));
-    let destination = strongroom.outside_address(NETWORK);
-    desk.allow(&[(NETWORK, destination.clone())]);
+    let destination = strongroom.allowlisted_address(NETWORK);
     let house = desk.custody(NETWORK);
     strongroom.deposit(&house, ada);
     desk.keep_up(&house);
@@ -71,7 +57,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     let client = desk.neighbour(&house);
     let custody = desk.in_token(&client, token);
     strongroom.deposit_token(&custody, UNIT, DEPOSITED);
-    wait_for(&strongroom, &client.account, ALONG);
+    strongroom.desk.await_available(&client.account, ALONG);
 
     let payment = Payment { custody, destination, amount: PAID, fee_cap };
     let confirmed = strongroom.withdraw_token(&payment, token);
@@ -79,7 +65,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     let node = strongroom.networks.cardano();
     assert_eq!(node.balance(&payment.destination, UNIT), PAID);
     let along = node.balance(&payment.destination, "lovelace");
-    let fee: u128 = text(&confirmed["transaction"], "fee").parse().unwrap();
+    let fee = fee_paid(&confirmed);
     assert!(along > 0 && fee > along, "the ADA that a token needs are a part of its fee");
     assert_eq!(desk.available(&house.account), ada - fee);
 
@@ -87,12 +73,11 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     let tokens = &payment.custody.account;
     node.fund(&client.address, ALONG, Some((UNIT, PAID)));
     node.mine(FINAL);
-    wait_for(&strongroom, tokens, DEPOSITED);
-    wait_for(&strongroom, &client.account, 2 * ALONG);
+    strongroom.desk.await_available(tokens, DEPOSITED);
+    strongroom.desk.await_available(&client.account, 2 * ALONG);
     node.replace(FINAL);
-    wait_for(&strongroom, tokens, DEPOSITED - PAID);
-    wait_for(&strongroom, &client.account, ALONG);
+    strongroom.desk.await_available(tokens, DEPOSITED - PAID);
+    strongroom.desk.await_available(&client.account, ALONG);
     strongroom.agrees_with_its_chain(NETWORK);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

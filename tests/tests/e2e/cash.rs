@@ -8,16 +8,12 @@ use strongroom_domain::key::Protocol;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 
-use super::spine::the_audit_agrees;
-
 const NETWORK: Network = Network::BITCOIN_CASH_REGTEST;
 
 #[test]
 fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_cash());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let mut strongroom = Deployment::temporary(Networks::with_cash());
+    let destination = strongroom.allowlisted_address(NETWORK);
     for protocol in [Protocol::Dkls23Secp256k1, Protocol::Pkcs11Secp256k1] {
         let key = strongroom.desk.key_of(protocol);
         let custody = strongroom.desk.custody_with(key, NETWORK);
@@ -35,33 +31,24 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - fee_cap);
         let mut request = strongroom.desk.request(&Payment { amount, ..payment });
         request["includes_fee"] = json!(true);
-        let answer = strongroom.desk.initiator().post("/transactions", &request).ok();
-        strongroom.desk.approve(&text(&answer, "proposal"));
+        let answer = strongroom.desk.post_and_approve("/transactions", &request);
         strongroom.settle(NETWORK, &text(&answer, "transaction"));
         assert_eq!(strongroom.desk.available(&account), 0);
         assert!(node.must("gettxout", json!([tokens, 0]))["tokenData"].is_object());
     }
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 #[ignore = "needs bchd, which takes minutes to build: make test-all"]
 fn a_full_node_of_bitcoin_cash_accepts_payments() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_bchd());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
-    strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody, destination, amount, fee_cap };
+    let mut strongroom = Deployment::temporary(Networks::with_bchd());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     // The second payment spends the change of the first.
     for _ in 0..2 {
         let paid = strongroom.withdraw(&payment);
         assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
     }
     strongroom.agrees_with_its_chain(NETWORK);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

@@ -37,11 +37,10 @@ struct ClientLoad {
 #[test]
 #[ignore = "needs Patroni, and several minutes: `make test-all`"]
 fn no_failover_loses_or_repeats_a_confirmed_request() {
-    let root = tempfile::tempdir().unwrap();
     let mut patroni = Patroni::start();
     let location = patroni.location();
     let networks = Networks::without_bitcoin();
-    let mut strongroom = Deployment::found(root.path(), networks, None, Some(&location));
+    let mut strongroom = Deployment::temporary_with_new_genesis(networks, Some(&location));
     let mut standby = strongroom.server.twin(&strongroom.root.join("standby"));
     standby.stand_by();
     let load = Arc::new(ClientLoad::default());

@@ -14,8 +14,9 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
 
-/// A deployment with one funded wallet. Each payment goes to a different address.
-struct Walk {
+/// Kills the server between the steps of withdrawals, and tracks what must survive each crash. Each withdrawal has a
+/// distinct destination.
+struct CrashWalk {
     strongroom: Deployment,
     custody: Custody,
     destinations: Vec<String>,
@@ -25,14 +26,10 @@ struct Walk {
     acknowledged: Option<Value>,
 }
 
-impl Walk {
-    fn start(network: Network, root: &std::path::Path, steps: usize) -> Self {
-        let mut strongroom = Deployment::start(root, Networks::with(network));
-        let destinations: Vec<_> =
-            (0..steps).map(|_| strongroom.outside_address(network)).collect();
-        let allowed: Vec<_> =
-            destinations.iter().map(|address| (network, address.clone())).collect();
-        strongroom.desk.allow(&allowed);
+impl CrashWalk {
+    fn start(network: Network, steps: usize) -> Self {
+        let mut strongroom = Deployment::temporary(Networks::with(network));
+        let destinations = strongroom.allowlisted_addresses(network, steps);
         let custody = if network == LightningNetwork::NETWORK {
             strongroom.lightning_custody()
         } else {
@@ -110,12 +107,6 @@ impl Walk {
         }
     }
 
-    fn signers(&self, signal: &str) {
-        for signer in &self.strongroom.signers {
-            signer.signal(signal);
-        }
-    }
-
     /// What the node says that an outside address has received.
     fn received(&self, address: &str) -> u128 {
         match self.custody.network.funds() {
@@ -152,7 +143,7 @@ impl Walk {
             assert_eq!(self.received(destination), *amount, "{destination}");
         }
         self.no_attempt_was_signed_twice();
-        super::spine::the_audit_agrees(&self.strongroom);
+        self.strongroom.audit();
     }
 
     /// Checks that all signers consumed the same transaction for each transfer.
@@ -203,8 +194,7 @@ fn until(what: &str, done: impl Fn() -> bool) {
 }
 
 fn the_server_is_killed_at_every_step(network: Network) {
-    let root = tempfile::tempdir().unwrap();
-    let mut walk = Walk::start(network, root.path(), 9);
+    let mut walk = CrashWalk::start(network, 9);
 
     // After the request.
     let (transfer, proposal) = walk.ask();
@@ -232,11 +222,11 @@ fn the_server_is_killed_at_every_step(network: Network) {
 
     // After the authorisation, before any signer has got an order.
     let (transfer, proposal) = walk.ask();
-    walk.signers("STOP");
+    walk.strongroom.signal_signers("STOP");
     walk.strongroom.desk.approve(&proposal);
     walk.strongroom.desk.wait_for(&transfer, &["signing"]);
     walk.kill_server();
-    walk.signers("CONT");
+    walk.strongroom.signal_signers("CONT");
     walk.start_server();
     walk.settle(&transfer);
 
@@ -253,7 +243,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
     walk.strongroom.stop();
 }
 
-fn signed_and_later(walk: &mut Walk) {
+fn signed_and_later(walk: &mut CrashWalk) {
     let network = walk.custody.network;
     // After the signature. The node hangs, so nothing is broadcast.
     let transfer = signed_but_not_broadcast(walk);
@@ -311,13 +301,13 @@ fn signed_and_later(walk: &mut Walk) {
 }
 
 /// Makes a payment up to its signature. The node hangs afterwards.
-fn signed_but_not_broadcast(walk: &mut Walk) -> String {
+fn signed_but_not_broadcast(walk: &mut CrashWalk) -> String {
     let (transfer, proposal) = walk.ask();
-    walk.signers("STOP");
+    walk.strongroom.signal_signers("STOP");
     walk.strongroom.desk.approve(&proposal);
     walk.strongroom.desk.wait_for(&transfer, &["signing"]);
     walk.node("STOP");
-    walk.signers("CONT");
+    walk.strongroom.signal_signers("CONT");
     walk.strongroom.desk.wait_for(&transfer, &["signed"]);
     transfer
 }
@@ -365,17 +355,16 @@ fn a_server_killed_at_any_step_pays_once_on_starknet() {
 /// Kills each signer before it reads an order, and again after it has written the consumed attempt
 /// to disk.
 fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
-    let root = tempfile::tempdir().unwrap();
-    let mut walk = Walk::start(network, root.path(), signers.len() * 2);
+    let mut walk = CrashWalk::start(network, signers.len() * 2);
     for signer in signers {
         // With one of three holders away, both others must sign. The HSM's signer signs alone.
         let other = (signers.len() > 1).then(|| (signer + 1) % signers.len());
-        let away = |walk: &mut Walk| {
+        let away = |walk: &mut CrashWalk| {
             if let Some(gone) = other {
                 walk.strongroom.signers[gone].kill();
             }
         };
-        let back = |walk: &mut Walk| {
+        let back = |walk: &mut CrashWalk| {
             walk.strongroom.signers[*signer].kill();
             for back in other.into_iter().chain([*signer]) {
                 walk.strongroom.signers[back].start();
@@ -413,8 +402,7 @@ fn an_hsm_signer_killed_while_it_signs_signs_nothing_twice() {
 
 #[test]
 fn two_of_three_signers_sign_and_one_alone_waits() {
-    let root = tempfile::tempdir().unwrap();
-    let mut walk = Walk::start(Network::LITECOIN_REGTEST, root.path(), 2);
+    let mut walk = CrashWalk::start(Network::LITECOIN_REGTEST, 2);
 
     walk.strongroom.signers[0].kill();
     let (transfer, proposal) = walk.ask();

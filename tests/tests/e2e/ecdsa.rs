@@ -18,10 +18,8 @@ fn signers(story: &Value) -> Vec<String> {
 
 #[test]
 fn shares_pay_on_ethereum_after_a_signer_was_killed() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let destination = strongroom.allowlisted_address(NETWORK);
     let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
     let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, _, fee_cap) = amounts(NETWORK);
@@ -69,6 +67,5 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     assert_eq!(sent(&story), custody.address.to_lowercase());
     assert!(signers(&story).contains(joins), "{story}");
     strongroom.signers[0].start();
-    super::spine::the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

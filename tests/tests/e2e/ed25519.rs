@@ -39,8 +39,7 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
 
 #[test]
 fn an_ed25519_key_in_shares_outlives_a_signer() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let holders: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
     let client = strongroom.desk.initiator();
     let request =
@@ -85,8 +84,7 @@ fn an_ed25519_key_in_shares_outlives_a_signer() {
     strongroom.signers[1].start();
     let lost = holders[1].clone();
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
-    let answer = strongroom.desk.initiator().post(&format!("{path}/changes"), &request).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
+    strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
     strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
         key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
@@ -105,6 +103,5 @@ fn an_ed25519_key_in_shares_outlives_a_signer() {
     for told_of in ["frost-ed25519/1", "epoch 3", "officers can restore", joins.as_str()] {
         assert!(told.contains(told_of), "no {told_of} in {told}");
     }
-    super::spine::the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

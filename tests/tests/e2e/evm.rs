@@ -7,18 +7,14 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::COIN;
 
-use super::{spine::the_audit_agrees, tokens::a_token_is_deposited_and_withdrawn};
+use super::tokens::a_token_is_deposited_and_withdrawn;
 
 /// Deposits and withdraws native coins and an ERC-20 token.
 fn coins_and_tokens_are_paid_on(network: Network) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_evm(network));
-    let destination = strongroom.outside_address(network);
-    strongroom.desk.allow(&[(network, destination.clone())]);
-    let custody = strongroom.desk.custody(network);
+    let mut strongroom = Deployment::temporary(Networks::with_evm(network));
+    let payment = strongroom.prepare_withdrawal(network, 1);
+    let custody = &payment.custody;
     let (deposit, amount, fee_cap) = amounts(network);
-    strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody: custody.clone(), destination, amount, fee_cap };
     let confirmed = strongroom.withdraw(&payment);
     assert!(strongroom.node_knows(network, &text(&confirmed["transaction"], "txid")));
     let left = || {
@@ -30,10 +26,9 @@ fn coins_and_tokens_are_paid_on(network: Network) {
     };
     let after = left();
     assert!(after < deposit - amount && after >= deposit - amount - fee_cap, "{after}");
-    a_token_is_deposited_and_withdrawn(&strongroom, &custody, COIN);
+    a_token_is_deposited_and_withdrawn(&strongroom, custody, COIN);
     assert!(left() < after);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
@@ -73,8 +68,7 @@ const CLOSED: &str = "0x60006000fd";
 
 #[test]
 fn a_contract_is_paid_with_the_gas_that_it_needs() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let [wallet, closed] = [WALLET, CLOSED].map(|code| {
         let address = strongroom.outside_address(DEV);
         strongroom.networks.ethereum.must("anvil_setCode", json!([address, code]));
@@ -97,25 +91,18 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     strongroom.desk.approve(&proposal);
     let confirmed = strongroom.settle(DEV, &transfer);
     assert_eq!(text(&confirmed["transaction"], "paid"), amount.to_string());
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn a_whole_balance_is_paid_less_the_fee() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-    let destination = strongroom.outside_address(DEV);
-    strongroom.desk.allow(&[(DEV, destination.clone())]);
-    let custody = strongroom.desk.custody(DEV);
-    let (amount, _, fee_cap) = amounts(DEV);
-    strongroom.deposit(&custody, amount);
-    let account = custody.account.clone();
-    let payment = Payment { custody, destination: destination.clone(), amount, fee_cap };
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let (amount, _, _) = amounts(DEV);
+    let payment = strongroom.prepare_withdrawal(DEV, 1).with_amount(amount);
+    let Payment { custody, destination, .. } = &payment;
     let mut request = strongroom.desk.request(&payment);
     request["includes_fee"] = json!(true);
-    let answer = strongroom.desk.initiator().post("/transactions", &request).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
+    let answer = strongroom.desk.post_and_approve("/transactions", &request);
     let confirmed = strongroom.settle(DEV, &text(&answer, "transaction"));
     let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();
     let paid = units(&confirmed["transaction"], "paid");
@@ -131,7 +118,6 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let balance =
         strongroom.networks.ethereum.must("eth_getBalance", json!([destination, "latest"]));
     assert_eq!(balance, json!(format!("{paid:#x}")));
-    assert_eq!(strongroom.desk.available(&account), amount - paid - fee);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    assert_eq!(strongroom.desk.available(&custody.account), amount - paid - fee);
+    strongroom.audit_and_stop();
 }

@@ -13,8 +13,6 @@ use strongroom_sandbox::deployment::{
 };
 use strongroom_sandbox::journey::{TIMEOUT, address_of_nobody, amounts, text};
 
-use super::spine::the_audit_agrees;
-
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
 /// More than half of what the hot wallet pays in a day.
@@ -23,8 +21,7 @@ const SMALL: u128 = MAX_ETHER_A_DAY / 100;
 
 #[test]
 fn an_exchange_runs_its_day_without_people() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.reconcile();
     strongroom.enrol_observer("poll_ms = 200");
     strongroom.observer().start();
@@ -57,8 +54,7 @@ fn an_exchange_runs_its_day_without_people() {
         strongroom.networks.ethereum.must("eth_getBalance", json!([thief.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
 
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The first client has deposited ether, and sold it. The second one has bought ether, and withdrawn some.

@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::serve_json;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -18,15 +18,9 @@ const MONITORING: &str = concat!(
 
 #[test]
 fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
-    strongroom.deposit(&custody, deposit);
-    let (transfer, proposal) =
-        strongroom.desk.ask(&Payment { custody, destination, amount, fee_cap });
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
+    let (transfer, proposal) = strongroom.desk.ask(&payment);
 
     // The server restarts after the request, which the trace must have all the same.
     let (sender, traces) = mpsc::channel();

@@ -60,8 +60,7 @@ impl Memory {
 
 #[test]
 fn an_overloaded_server_keeps_what_it_acknowledged() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.server.stop();
     let file = strongroom.server.folder.join("strongroom.toml");
     let configuration = std::fs::read_to_string(&file).unwrap();
@@ -87,8 +86,7 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     strongroom.server.stop();
     let missing: Vec<_> = answers.opened.difference(&in_the_log(&strongroom)).cloned().collect();
     assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
-    super::spine::the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 fn asset() -> String {

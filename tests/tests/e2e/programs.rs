@@ -1,29 +1,29 @@
 //! The update of docs/operate/programs.md, after two signers were updated too early.
 
-use crate::changes::House;
 use serde_json::{Value, json};
 use std::{fs, io::Write as _, path::Path};
-use strongroom_domain::Digest;
+use strongroom_domain::{Digest, Network};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
 fn sha256(file: &Path) -> String {
     Digest::of(&fs::read(file).unwrap()).to_string()
 }
 
-fn admit(house: &House, programs: &Value) {
-    house.strongroom.desk.change_people(&json!({"change-programs": {"programs": programs}}));
+fn admit(strongroom: &Deployment, programs: &Value) {
+    strongroom.desk.change_people(&json!({"change-programs": {"programs": programs}}));
 }
 
-fn update(house: &mut House, index: usize, program: &Path) {
-    let signer = &mut house.strongroom.signers[index];
+fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
+    let signer = &mut strongroom.signers[index];
     signer.stop();
     signer.program = Some(program.to_owned());
     signer.start();
 }
 
 /// Waits until exactly this many signers have an alarm about their program.
-fn wait_for_alarms(house: &House, count: usize) -> Value {
-    house.strongroom.desk.initiator().wait("/alarms", TIMEOUT, |alarms| {
+fn wait_for_alarms(strongroom: &Deployment, count: usize) -> Value {
+    strongroom.desk.initiator().wait("/alarms", TIMEOUT, |alarms| {
         let is_about_program = |alarm: &&Value| alarm.to_string().contains("is not admitted");
         alarms.as_array().unwrap().iter().filter(is_about_program).count() == count
     })
@@ -31,45 +31,43 @@ fn wait_for_alarms(house: &House, count: usize) -> Value {
 
 #[test]
 fn a_signer_with_another_program_works_once_it_is_admitted() {
-    let mut house = House::furnished();
-    let old_file = house.strongroom.desk.programs.signer().get_program().to_owned();
-    let new_file = house.strongroom.root.join("strongroom-signer");
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);
+    let old_file = strongroom.desk.programs.signer().get_program().to_owned();
+    let new_file = strongroom.root.join("strongroom-signer");
     fs::copy(&old_file, &new_file).unwrap();
     fs::File::options().append(true).open(&new_file).unwrap().write_all(&[0]).unwrap();
     let old = sha256(Path::new(&old_file));
     let new = sha256(&new_file);
-    let ids: Vec<_> = house.strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
-    admit(&house, &json!({&old: "release 1"}));
+    let ids: Vec<_> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
+    admit(&strongroom, &json!({&old: "release 1"}));
 
     // The server would otherwise choose the first two holders.
-    update(&mut house, 0, &new_file);
-    let alarms = wait_for_alarms(&house, 1).to_string();
+    update(&mut strongroom, 0, &new_file);
+    let alarms = wait_for_alarms(&strongroom, 1).to_string();
     assert!(alarms.contains(&ids[0]) && alarms.contains(&new), "{alarms}");
-    assert!(!house.pay().contains(&ids[0]));
+    assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&ids[0]));
     let key =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": &ids[..3]});
-    let refused = house.strongroom.desk.initiator().post("/keys", &key);
+    let refused = strongroom.desk.initiator().post("/keys", &key);
     assert_eq!(refused.refused(), "program-not-admitted");
 
     // Now only one of the three holders is left, so a payment waits for the quorum.
-    update(&mut house, 1, &new_file);
-    wait_for_alarms(&house, 2);
-    let (transfer, proposal) = house.strongroom.desk.ask(&house.payment());
-    house.strongroom.desk.approve(&proposal);
-    let names_too_few = |alarms: &Value| alarms.to_string().contains("only 1 run an admitted");
-    house.strongroom.desk.initiator().wait("/alarms", TIMEOUT, names_too_few);
+    update(&mut strongroom, 1, &new_file);
+    wait_for_alarms(&strongroom, 2);
+    let transfer = strongroom.desk.start_withdrawal(&payment);
+    strongroom.desk.await_alert("only 1 run an admitted");
 
-    admit(&house, &json!({&old: "release 1", &new: "release 2"}));
-    house.strongroom.settle(house.custody.network, &transfer);
-    wait_for_alarms(&house, 0);
+    admit(&strongroom, &json!({&old: "release 1", &new: "release 2"}));
+    strongroom.settle(payment.custody.network, &transfer);
+    wait_for_alarms(&strongroom, 0);
     for index in 2..ids.len() {
-        update(&mut house, index, &new_file);
+        update(&mut strongroom, index, &new_file);
     }
-    admit(&house, &json!({&new: "release 2"}));
-    wait_for_alarms(&house, 0);
+    admit(&strongroom, &json!({&new: "release 2"}));
+    wait_for_alarms(&strongroom, 0);
     // This payment needs the signer that had no work before.
-    house.strongroom.signers[1].kill();
-    assert!(house.pay().contains(&ids[0]));
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.signers[1].kill();
+    assert!(strongroom.withdraw_and_list_signers(&payment).contains(&ids[0]));
+    strongroom.audit_and_stop();
 }

@@ -40,9 +40,8 @@ fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
 
 #[test]
 fn a_regulator_notices_a_rewound_log() {
-    let root = tempfile::tempdir().unwrap();
     let cluster = Cluster::start();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let custody = strongroom.desk.custody(NETWORK);
     strongroom.server.stop();
     let log = strongroom.log_file();

@@ -12,7 +12,7 @@ use strongroom_domain::{
 use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{Payment, amounts, text},
+    journey::text,
 };
 use strongroom_secrets::{Existing, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
@@ -119,22 +119,17 @@ fn claim_as_thief(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &Witn
 
 #[test]
 fn the_log_goes_on_with_new_keys() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
-    strongroom.deposit(&custody, deposit);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     strongroom.prove_reserves();
-    let auditor = strongroom.desk.client(&strongroom.desk.institution.auditor);
+    let auditor = strongroom.desk.auditor();
     let old_policy = auditor.text("/log/policy");
     let (stolen_tls_key, stolen_keys) = server_keys(&strongroom);
 
     // The server changes keys while it runs.
     strongroom.restart_server(renew_and_pin);
     propose_and_approve(&strongroom);
-    let confirmed = strongroom.withdraw(&Payment { custody, destination, amount, fee_cap });
+    let confirmed = strongroom.withdraw(&payment);
     let transfer = text(&confirmed["transaction"], "transaction");
     let (receipt, report) = strongroom.receipt(&transfer, "transfer.confirmed");
     assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
@@ -161,7 +156,7 @@ fn the_log_goes_on_with_new_keys() {
     let (code, report) =
         strongroom.desk.replay(&["verify", &log, "--checkpoint", &checkpoint, "--policy", &policy]);
     assert_eq!(code, 0, "{report}");
-    super::spine::the_audit_agrees(&strongroom);
+    strongroom.audit();
 
     // The machine is lost, and the backup's log lacks the change of keys.
     let new_policy = auditor.text("/log/policy");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{TIMEOUT, amounts};
+use strongroom_sandbox::journey::TIMEOUT;
 use strongroom_sandbox::regtest::COIN;
 
 fn shown(path: &Path) -> String {
@@ -33,14 +33,12 @@ fn nothing_published_shows_an_address(published: &Path) {
 
 #[test]
 fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
     strongroom.desk.admit(token, &format!("erc20:{contract}"));
     for network in [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV] {
-        let custody = strongroom.desk.custody(network);
-        strongroom.deposit(&custody, amounts(network).0);
+        let custody = strongroom.funded_wallet(network, 1);
         if network == token.network() {
             let coins = strongroom.desk.in_token(&custody, token);
             strongroom.deposit_token(&coins, &contract, 250_000_000);
@@ -52,7 +50,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
         nothing_published_shows_an_address(folder);
     }
     let policy = strongroom.root.join("policy");
-    let auditor = strongroom.desk.client(&strongroom.desk.institution.auditor);
+    let auditor = strongroom.desk.auditor();
     std::fs::write(&policy, auditor.text("/log/policy")).unwrap();
     let remark = json!({ "epoch": 1, "remark": "confirmed", "reason": "derived again" });
     auditor.post("/reserves/remarks", &remark).ok();

@@ -39,11 +39,10 @@ referee | grep 'no coins have left'
 
 #[test]
 fn a_visitor_has_only_the_server() {
-    let root = tempfile::tempdir().unwrap();
-    let mut robbery = Robbery::prepare(Deployment::start(root.path(), Networks::without_bitcoin()));
+    let mut robbery = Robbery::prepare(Deployment::temporary(Networks::without_bitcoin()));
     // The script is a file, because it would find its own words among the processes' arguments.
     let script = format!("OUTSIDE='{}'{VISIT}", robbery.strongroom.root.display());
-    std::fs::write(root.path().join("stolen/home/visit"), script).unwrap();
+    std::fs::write(robbery.strongroom.root.join("stolen/home/visit"), script).unwrap();
     assert!(robbery.visit(Some("bash visit")).success());
 
     // The referee knows nothing of approvals, so a real payment looks like a theft to it.

@@ -119,33 +119,23 @@ pub(super) fn rotate_to(
     }
 }
 
-fn assert_log_is_valid(strongroom: &Deployment) {
-    let log = strongroom.log_file().display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
-    let (code, report) = strongroom.desk.replay(&["verify", &log, "--genesis", genesis]);
-    assert_eq!(code, 0, "{report}");
-}
-
 #[test]
 fn a_litecoin_wallet_moves_to_its_successor_despite_kills() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     rotate(&mut strongroom, Network::LITECOIN_REGTEST);
-    assert_log_is_valid(&strongroom);
+    strongroom.verify_log();
 }
 
 #[test]
 fn an_ethereum_wallet_moves_to_its_successor_despite_kills() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     rotate(&mut strongroom, Network::ETHEREUM_DEV);
-    assert_log_is_valid(&strongroom);
+    strongroom.verify_log();
 }
 
 #[test]
 fn a_bitcoin_wallet_moves_to_its_successor_despite_kills() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::start());
+    let mut strongroom = Deployment::temporary(Networks::start());
     rotate(&mut strongroom, Network::BITCOIN_REGTEST);
-    assert_log_is_valid(&strongroom);
+    strongroom.verify_log();
 }

@@ -12,8 +12,6 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::SPL;
 
-use super::spine::the_audit_agrees;
-
 const NETWORK: Network = Network::SOLANA_DEVNET;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
@@ -37,10 +35,8 @@ fn sol_is_paid_on_a_real_validator() {
 }
 
 fn pay_sol(networks: Networks) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), networks);
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let mut strongroom = Deployment::temporary(networks);
+    let destination = strongroom.allowlisted_address(NETWORK);
     let (deposit, amount, fee_cap) = amounts(NETWORK);
     for (protocol, paid) in
         [(Protocol::FrostEd25519, amount), (Protocol::Pkcs11Ed25519, 2 * amount)]
@@ -60,8 +56,7 @@ fn pay_sol(networks: Networks) {
         assert_eq!(left, node.balance(&own), "the receipt's rent is part of the fee");
         assert!(left < deposit - amount && left >= deposit - amount - fee_cap, "{left}");
     }
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The wallet's own address pays for the moves of tokens, so clients' addresses need no SOL.
@@ -77,15 +72,13 @@ fn tokens_are_paid_on_a_real_validator() {
 }
 
 fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), networks);
+    let mut strongroom = Deployment::temporary(networks);
     let (sol, _, fee_cap) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let mint = strongroom.networks.solana().create_token(SPL);
     let desk = &strongroom.desk;
     desk.admit(token, &format!("token:{mint}"));
-    let destination = strongroom.outside_address(NETWORK);
-    desk.allow(&[(NETWORK, destination.clone())]);
+    let destination = strongroom.allowlisted_address(NETWORK);
     let house = desk.custody(NETWORK);
     strongroom.deposit(&house, sol);
     let client = desk.neighbour(&house);
@@ -115,8 +108,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     let booked = desk.available(&house.account) + sol;
     assert_eq!(node.balance(&house.address), booked, "the house paid for all moves");
     strongroom.agrees_with_its_chain(NETWORK);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The mint is like PYUSD's: it could charge for transfers and have them call a program, and does neither.
@@ -132,8 +124,7 @@ fn a_demand_for_memos_is_seen_on_a_real_validator() {
 }
 
 fn pay_despite_memos(networks: Networks) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), networks);
+    let mut strongroom = Deployment::temporary(networks);
     let (sol, _, fee_cap) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let extension =
@@ -175,15 +166,13 @@ fn pay_despite_memos(networks: Networks) {
     demand(false);
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(node.token_balance(&mint, &destination), PAID + 1);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// Funds sent there would be lost, because nobody has the key of a token's account.
 #[test]
 fn a_payment_to_a_tokens_account_is_refused() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana());
+    let mut strongroom = Deployment::temporary(Networks::with_solana());
     let mint = strongroom.networks.solana().create_token(SPL);
     strongroom.desk.allow(&[(NETWORK, mint.clone())]);
     let custody = strongroom.desk.custody(NETWORK);
@@ -199,14 +188,9 @@ fn a_payment_to_a_tokens_account_is_refused() {
 #[test]
 #[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
 fn a_real_validator_refuses_to_pay_twice() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana_validator());
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
-    strongroom.deposit(&custody, deposit);
-    let story = strongroom.withdraw(&Payment { custody, destination, amount, fee_cap });
+    let mut strongroom = Deployment::temporary(Networks::with_solana_validator());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
+    let story = strongroom.withdraw(&payment);
     let attempt = story["attempts"].as_array().unwrap().last().unwrap();
     let raw = hex::decode(text(attempt, "raw")).unwrap();
     let id = text(&story["transaction"], "txid");

@@ -194,10 +194,9 @@ fn assert_no_secret_was_shown(seen: &BTreeSet<Vec<u8>>, heard: &[String], canari
 
 #[test]
 fn one_withdrawal_on_each_chain_from_request_to_proof() {
-    let root = tempfile::tempdir().unwrap();
     let processes = ProcessList::watch();
     let mut heard = Vec::new();
-    let mut strongroom = Deployment::start(root.path(), Networks::start());
+    let mut strongroom = Deployment::temporary(Networks::start());
     let networks = strongroom.networks.all();
     let outside: Vec<_> =
         networks.iter().map(|network| (*network, strongroom.outside_address(*network))).collect();
@@ -227,7 +226,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         let left = strongroom.desk.available(&custody.account);
         assert!(left < deposit - amount && left >= deposit - amount - fee_cap, "{left}");
     }
-    the_audit_agrees(&strongroom);
+    strongroom.audit();
     let canaries = canaries(&strongroom);
     // Three holders of a key on each network of Bitcoin's family, each share as bytes and as hex.
     let shares = canaries.iter().filter(|(source, _)| source.contains("/share-")).count();
@@ -274,7 +273,7 @@ fn an_initiator_cannot_approve_their_own_request(
 
 /// Returns the text of the refusal.
 fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Payment) -> String {
-    let client = strongroom.desk.client(&strongroom.desk.institution.auditor);
+    let client = strongroom.desk.auditor();
     let refused = client.post("/transactions", &strongroom.desk.request(payment));
     assert_eq!(refused.status, 403, "{refused:?}");
     refused.body.to_string()
@@ -298,15 +297,4 @@ fn repeated_requests_get_the_same_answer(strongroom: &Deployment, payment: &Paym
     let transfer = text(&first, "transaction");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
     reused.body.to_string()
-}
-
-/// Runs the audit tool on the log of the running server.
-pub(super) fn the_audit_agrees(strongroom: &Deployment) {
-    let log = strongroom.log_file().display().to_string();
-    let read = strongroom.server.data.join("read.db").display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
-    let (code, report) = strongroom.desk.replay(&["verify", &log, "--genesis", genesis]);
-    assert_eq!(code, 0, "{report}");
-    let (code, report) = strongroom.desk.replay(&["compare", &log, &read]);
-    assert_eq!(code, 0, "{report}");
 }

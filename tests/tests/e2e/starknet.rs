@@ -9,31 +9,25 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, SETTLED, amounts, text};
 use strongroom_sandbox::regtest::Devnet;
 
-use super::spine::the_audit_agrees;
-
 const NETWORK: Network = Network::STARKNET_DEV;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
 
 /// Asks for a payment, and stops the server when the attempt is authorised. Signers sign it after the next start.
 fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
-    let signal = |strongroom: &Deployment, signal| {
-        strongroom.signers.iter().for_each(|signer| signer.signal(signal));
-    };
     let (transfer, proposal) = strongroom.desk.ask(payment);
-    signal(strongroom, "STOP");
+    strongroom.signal_signers("STOP");
     strongroom.desk.approve(&proposal);
     strongroom.desk.wait_for(&transfer, &["signing"]);
     strongroom.server.kill();
-    signal(strongroom, "CONT");
+    strongroom.signal_signers("CONT");
     transfer
 }
 
 #[test]
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
 fn strk_and_tokens_are_credited_collected_and_withdrawn() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_starknet());
+    let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, fee_cap) = amounts(NETWORK);
     let token: Asset = "starknet-dev/usdx".parse().unwrap();
     let destination = strongroom.outside_address(NETWORK);
@@ -75,26 +69,21 @@ fn strk_and_tokens_are_credited_collected_and_withdrawn() {
     let [booked, there] = [booked, there].map(|amounts| amounts.iter().sum::<u128>());
     assert_eq!(booked, there, "the log has what the chain has, with the cost of both deployments");
     strongroom.agrees_with_its_chain(NETWORK);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The key is in an HSM.
 #[test]
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
 fn a_reverted_starknet_payment_costs_only_its_fee() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_starknet());
+    let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, fee_cap) = amounts(NETWORK);
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
-    strongroom.deposit(&custody, strk);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    let custody = &payment.custody;
     let key = strongroom.desk.initiator().get(&format!("/keys/{}", custody.key)).ok();
     let key = text(&key, "public_key");
     strongroom.networks.starknet().deploy_account(&key, &custody.address);
     assert!(strongroom.networks.starknet().has_code(&custody.address));
-    let payment = Payment { custody, destination, amount: amount / 4, fee_cap };
     strongroom.withdraw(&payment);
 
     // The account has less than the log says when the signed payment arrives.
@@ -113,6 +102,5 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
     strongroom.withdraw(&payment);
     let received = strongroom.networks.starknet().balance(&payment.destination);
     assert_eq!(received, 2 * (amount / 4));
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

@@ -7,8 +7,6 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
-use super::spine::the_audit_agrees;
-
 const DEPOSITED: u128 = 250_000_000;
 const PAID: u128 = 100_000_000;
 
@@ -26,8 +24,7 @@ struct Held {
 impl Held {
     /// In a new wallet.
     fn on(strongroom: &Deployment, network: Network, code: &str) -> Self {
-        let native = strongroom.desk.custody(network);
-        strongroom.deposit(&native, amounts(network).0);
+        let native = strongroom.funded_wallet(network, 1);
         Self::of(strongroom, &native, code)
     }
 
@@ -37,18 +34,14 @@ impl Held {
         let token: Asset = format!("{network}/usdx").parse().unwrap();
         let contract = strongroom.networks.ethereum.deploy(code);
         strongroom.desk.admit(token, &format!("erc20:{contract}"));
-        let destination = strongroom.outside_address(network);
-        strongroom.desk.allow(&[(network, destination.clone())]);
+        let destination = strongroom.allowlisted_address(network);
         let custody = strongroom.desk.in_token(native, token);
         strongroom.deposit_token(&custody, &contract, DEPOSITED);
         Self { token, contract, custody, native: native.account.clone(), destination }
     }
 
     fn payment(&self) -> Payment {
-        let (_, _, fee_cap) = amounts(self.custody.network);
-        let custody = self.custody.clone();
-        let destination = self.destination.clone();
-        Payment { custody, destination, amount: PAID, fee_cap }
+        self.custody.withdrawal(&self.destination, PAID)
     }
 }
 
@@ -78,16 +71,14 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
 /// The wallet's key is in shares, so each client has an address of their own.
 #[test]
 fn tokens_at_a_clients_address_are_collected_without_approval() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let (ether, _, fee_cap) = amounts(network);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
     let desk = &strongroom.desk;
     desk.admit(token, &format!("erc20:{contract}"));
-    let destination = strongroom.outside_address(network);
-    desk.allow(&[(network, destination.clone())]);
+    let destination = strongroom.allowlisted_address(network);
     let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&house, ether);
     // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
@@ -125,26 +116,21 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     });
     assert_eq!(balance(&frozen.address), DEPOSITED);
     strongroom.server.stop();
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn a_token_whose_transfer_returns_nothing_is_paid() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-    let native = strongroom.desk.custody(Network::ETHEREUM_DEV);
-    strongroom.deposit(&native, amounts(native.network).0);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let native = strongroom.funded_wallet(Network::ETHEREUM_DEV, 1);
     a_token_is_deposited_and_withdrawn(&strongroom, &native, SILENT_COIN);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The wallet's key is in shares, so the item is also collected from the client's address. `units` is `None` for
 /// ERC-721.
 fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Option<u128>) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let (ether, _, fee_cap) = amounts(network);
     let contract = strongroom.networks.ethereum.deploy(code);
@@ -154,8 +140,7 @@ fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Opt
     let item = asset.item().unwrap();
     let desk = &strongroom.desk;
     desk.admit(collection, &format!("{standard}:{contract}"));
-    let destination = strongroom.outside_address(network);
-    desk.allow(&[(network, destination.clone())]);
+    let destination = strongroom.allowlisted_address(network);
     let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&house, ether);
     desk.keep_up(&house);
@@ -173,8 +158,7 @@ fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Opt
     assert_eq!(text(&confirmed["transaction"], "asset"), asset.to_string());
     assert_eq!((has(&payment.destination), has(&house.address)), (amount, total - amount));
     assert_eq!(desk.available(&payment.custody.account), total - amount);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
@@ -191,8 +175,7 @@ fn erc_1155_units_are_deposited_collected_and_withdrawn() {
 
 #[test]
 fn a_token_transfer_that_fails_costs_at_most_the_fee() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let held = Held::on(&strongroom, Network::ETHEREUM_DEV, COIN);
     let desk = &strongroom.desk;
     let before = desk.available(&held.native);
@@ -229,14 +212,12 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     let arrived = strongroom.networks.ethereum.token_balance(&held.contract, &held.destination);
     assert_eq!(arrived, PAID - PAID / 100);
     assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED - PAID);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn a_token_payment_needs_a_policy_and_a_fee_account() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let held = Held::on(&strongroom, network, COIN);
     let desk = &strongroom.desk;
@@ -263,7 +244,7 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let airdrop = node.deploy(COIN);
     node.pay_token(&airdrop, &held.custody.address, 700);
     node.mine(FINAL);
-    let auditor = strongroom.desk.client(&strongroom.desk.institution.auditor);
+    let auditor = strongroom.desk.auditor();
     auditor.wait("/reconciliation", TIMEOUT, |status| {
         let ignored = status["ignored_tokens"].as_array().expect("a list");
         let is_airdrop = |token: &Value| text(token, "contract").eq_ignore_ascii_case(&airdrop);

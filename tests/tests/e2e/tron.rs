@@ -6,24 +6,19 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::COIN;
 
-use super::spine::the_audit_agrees;
-
 const NETWORK: Network = Network::TRON_NILE;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
 
 /// Makes a withdrawal, and kills the server before the signers sign and before the node has the transaction.
 fn withdraw(strongroom: &mut Deployment, payment: &Payment) {
-    let signal = |strongroom: &Deployment, signal| {
-        strongroom.signers.iter().for_each(|signer| signer.signal(signal));
-    };
     let (transfer, proposal) = strongroom.desk.ask(payment);
-    signal(strongroom, "STOP");
+    strongroom.signal_signers("STOP");
     strongroom.desk.approve(&proposal);
     strongroom.desk.wait_for(&transfer, &["signing"]);
     strongroom.server.kill();
     strongroom.networks.tron().signal("STOP");
-    signal(strongroom, "CONT");
+    strongroom.signal_signers("CONT");
     strongroom.server.start();
     strongroom.desk.wait_for(&transfer, &["signed"]);
     strongroom.server.kill();
@@ -34,8 +29,7 @@ fn withdraw(strongroom: &mut Deployment, payment: &Payment) {
 
 #[test]
 fn trx_and_tokens_are_paid_once_despite_kills() {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_tron());
+    let mut strongroom = Deployment::temporary(Networks::with_tron());
     let (trx, amount, fee_cap) = amounts(NETWORK);
     let token: Asset = "tron-nile/usdx".parse().unwrap();
     let contract = strongroom.networks.tron().create_token(COIN);
@@ -82,6 +76,5 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     strongroom.withdraw(&payment);
     assert_eq!(balance(&strongroom, &payment.destination), (2 * amount, PAID));
     strongroom.agrees_with_its_chain(NETWORK);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }

@@ -28,8 +28,7 @@ const SOLANA: Network = Network::SOLANA_DEVNET;
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     let vault = TestVault::start();
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana());
+    let mut strongroom = Deployment::temporary(Networks::with_solana());
     let [destination, on_solana] =
         [NETWORK, SOLANA].map(|network| strongroom.outside_address(network));
     strongroom.desk.allow(&[(NETWORK, destination.clone()), (SOLANA, on_solana.clone())]);
@@ -58,8 +57,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     strongroom.signers[1].start();
     vault.seal();
     strongroom.signers[2].launch();
-    let (transfer, proposal) = strongroom.desk.ask(&payment);
-    strongroom.desk.approve(&proposal);
+    let transfer = strongroom.desk.start_withdrawal(&payment);
     strongroom.desk.wait_for(&transfer, &["signing"]);
     let first_log = || fs::read_to_string(strongroom.signers[0].log()).unwrap_or_default();
     let third_log = || fs::read_to_string(strongroom.signers[2].log()).unwrap_or_default();
@@ -89,8 +87,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     strongroom.deposit(&custody, deposit);
     strongroom.withdraw(&Payment { custody, destination: on_solana.clone(), amount, fee_cap });
     assert_eq!(strongroom.networks.solana().balance(&on_solana), amount);
-    super::spine::the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 fn until(holds: impl Fn() -> bool, log: &dyn Fn() -> String) {

@@ -1,21 +1,20 @@
 //! The three addresses that the quick start ends with, for somebody who has only its links.
 
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::ComplianceServer;
+use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::regtest::ports::port_or_another;
 
-use super::house::House;
+use super::NETWORK;
 
 #[test]
 fn the_quick_starts_links_open_all_three_addresses() {
-    let mut house = House::found();
-    let taken_port = house.strongroom.server.port;
-    let security = house.strongroom.serve_security_at(port_or_another(taken_port));
-    let strongroom = &house.strongroom;
-    let payment = house.payment();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let taken_port = strongroom.server.port;
+    let security = strongroom.serve_security_at(port_or_another(taken_port));
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
-    let compliance = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", &listed);
+    let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
     strongroom.held_deposit(&payment.custody, sender);
     let officer_link = compliance.invite_officer(&strongroom.desk);
     let newcomers = strongroom.invite_newcomers(&payment);
@@ -30,9 +29,9 @@ fn the_quick_starts_links_open_all_three_addresses() {
     browser.goto(&security);
     browser.await_path("/security");
     assert_eq!(browser.url(), format!("{security}/security"));
-    browser.goto(&house.at("/"));
+    browser.goto(&strongroom.server.page("/"));
     browser.await_path("/");
     browser.close(&[]);
     drop(compliance);
-    house.close();
+    strongroom.audit_and_stop();
 }

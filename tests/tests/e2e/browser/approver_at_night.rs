@@ -2,23 +2,25 @@
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::Payment;
 
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, ODD_AMOUNT, assert_fits};
+use super::{NETWORK, ODD_AMOUNT};
 
 /// It has 40 characters.
 const CLIENT: &str = "Müller & Söhne Vermögensverwaltungs GmbH";
 
 #[test]
 fn an_approver_follows_a_link_and_goes_on_to_the_next() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(&house.approver(0).id), "ada");
-    house.approval_key(&browser);
-    let payment = house.payment();
+    let secret = desk.invite(&desk.institution.approvers[0].id);
+    browser.accept_invitation(&strongroom, &secret, "ada");
+    browser.register_approval_key(&strongroom);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     desk.label_client(&payment.custody, CLIENT);
     let (_, first) = desk.ask(&Payment { amount: ODD_AMOUNT, ..payment.clone() });
     let (_, second) = desk.ask(&payment);
@@ -26,24 +28,24 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     browser.take_clicks();
 
     let link = format!("/approvals/{first}");
-    browser.goto(&house.at(&link));
+    browser.goto(&strongroom.server.page(&link));
     browser.fill("Your sign-in name", "ada");
     browser.click_on("Sign in with a passkey");
     browser.await_path(&link);
     browser.await_text("h1", CLIENT);
     browser.await_text("main", "0.512345678901234567 ETH");
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.assert_accessible();
     assert!(is_on_screen(&browser, "Approve with passkey"));
     browser.click_on("Approve with passkey");
     browser.await_text("h1", "You approved 0.512345678901234567 ETH");
     assert!(!is_on_screen(&browser, "Approve with passkey"));
     assert!(is_on_screen(&browser, "Next request (1 left)"));
-    assert_fits(&browser);
+    browser.assert_fits();
 
     // Meanwhile an officer freezes the wallet, which the next approval must show first.
     let freeze = json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a theft" });
-    desk.client(&desk.institution.officer).post("/freezes", &freeze).ok();
+    desk.security_officer().post("/freezes", &freeze).ok();
     browser.click_on("Next request");
     browser.await_path(&format!("/approvals/{second}"));
     println!("clicks: approve-at-night {}", browser.take_clicks());
@@ -51,14 +53,14 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     browser.await_text("main", "latest other withdrawals");
     browser.await_text("main", "0.5123");
 
-    browser.goto(&house.at("/approvals"));
+    browser.goto(&strongroom.server.page("/approvals"));
     browser.await_text("h1", "1 request waits for you.");
     browser.await_text("main", "Frozen");
-    assert_fits(&browser);
-    browser.goto(&house.at(&link));
+    browser.assert_fits();
+    browser.goto(&strongroom.server.page(&link));
     browser.await_text("h1", "You approved");
     browser.close(&[ONE_ALGORITHM]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Whether a person sees these words without scrolling.

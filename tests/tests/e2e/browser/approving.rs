@@ -4,10 +4,11 @@
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use strongroom_sandbox::browser::{Browser, Key, TamperingProxy, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::text;
 use strongroom_sandbox::logged::events;
 
-use super::house::{House, NETWORK, assert_fits};
+use super::NETWORK;
 
 /// Chromium's warning about a page that accepts only P-256 keys, as the charter does.
 pub(super) const ONE_ALGORITHM: &str =
@@ -15,24 +16,24 @@ pub(super) const ONE_ALGORITHM: &str =
 
 #[test]
 fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let person = house.approver(0);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let person = &desk.institution.approvers[0];
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    let secret = house.invite(&person.id);
-    house.enrol(&browser, &secret, "ada");
-    let key = house.approval_key(&browser);
+    let secret = desk.invite(&person.id);
+    browser.accept_invitation(&strongroom, &secret, "ada");
+    let key = browser.register_approval_key(&strongroom);
     assert_eq!(authenticator.passkeys().len(), 2, "one to sign in, one to approve");
 
-    let payment = house.payment();
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let (transfer, proposal) = desk.ask(&payment);
-    desk.approve_as(house.approver(1), &proposal).unwrap();
+    desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
 
     // Signs in again with another session.
     browser.forget_cookies();
-    house.sign_in(&browser, "ada");
-    assert_fits(&browser);
+    browser.sign_in(&strongroom, "ada");
+    browser.assert_fits();
     browser.tab_to("a[href='/approvals']");
     browser.press(Key::Enter);
     browser.await_path("/approvals");
@@ -40,7 +41,7 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     browser.tab_to(&link);
     browser.press(Key::Enter);
     browser.await_path(&format!("/approvals/{proposal}"));
-    assert_fits(&browser);
+    browser.assert_fits();
     reads(&browser, &payment.destination);
     let form = browser.find("form.answer[data-answer='approve']").unwrap();
     let hash = form.attribute("data-sha256").unwrap();
@@ -49,16 +50,16 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     let result = browser.await_text("#result.good", "You approved.");
     assert!(result.contains("The quorum is reached."), "{result}");
 
-    let paid = house.strongroom.settle(NETWORK, &transfer);
+    let paid = strongroom.settle(NETWORK, &transfer);
     assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
     let answers = paid["proposal"]["answers"].as_array().unwrap();
     let mine = answers.iter().find(|answer| answer["approver"] == person.id.as_str()).unwrap();
     assert_eq!(mine["key"], key.as_str());
-    assertion_over(&house, mine["position"].as_u64().unwrap(), &hash);
-    browser.goto(&house.at(&format!("/approvals/{proposal}")));
+    assertion_over(&strongroom, mine["position"].as_u64().unwrap(), &hash);
+    browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.await_text("#closed", "nobody can answer it any more");
     browser.close(&[ONE_ALGORITHM]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Checks that the page shows the payment's amount, destination, network, highest fee and approvals so far.
@@ -81,9 +82,9 @@ fn reads(browser: &Browser, destination: &str) {
 }
 
 /// Checks the authenticator's answer in the log: its challenge must be the statement's hash.
-fn assertion_over(house: &House, position: u64, hash: &str) {
+fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
     let path = format!("/events?after={}&limit=1", position - 1);
-    let entry = house.strongroom.desk.initiator().get(&path).ok()["items"][0].take();
+    let entry = strongroom.desk.initiator().get(&path).ok()["items"][0].take();
     let event = events(text(&entry, "payload").as_bytes()).swap_remove(0);
     assert_eq!(event.kind, "proposal.approved", "{event:?}");
     let assertion = &event.fields["evidence"]["assertion"];
@@ -92,23 +93,23 @@ fn assertion_over(house: &House, position: u64, hash: &str) {
     assert_eq!(client["type"], "webauthn.get");
     let challenge = URL_SAFE_NO_PAD.decode(text(&client, "challenge")).unwrap();
     assert_eq!(hex::encode(challenge), hash);
-    assert_eq!(client["origin"], house.at("").as_str());
+    assert_eq!(client["origin"], strongroom.server.page("").as_str());
 }
 
 #[test]
 fn a_page_with_an_altered_text_signs_nothing_that_counts() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let proxy = TamperingProxy::start(house.strongroom.server.port);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let proxy = TamperingProxy::start(strongroom.server.port);
     let browser = Browser::open_behind(Window::DESK, proxy.port);
     let authenticator = browser.authenticator();
-    let secret = house.invite(&house.approver(0).id);
-    house.enrol(&browser, &secret, "ada");
-    house.approval_key(&browser);
-    let payment = house.payment();
+    let secret = desk.invite(&desk.institution.approvers[0].id);
+    browser.accept_invitation(&strongroom, &secret, "ada");
+    browser.register_approval_key(&strongroom);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let (transfer, proposal) = desk.ask(&payment);
-    desk.approve_as(house.approver(1), &proposal).unwrap();
-    let page = house.at(&format!("/approvals/{proposal}"));
+    desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
+    let page = strongroom.server.page(&format!("/approvals/{proposal}"));
     // How often the passkeys have signed.
     let used = || authenticator.passkeys().iter().map(|passkey| passkey.used).sum::<u64>();
     let before = used();
@@ -170,11 +171,11 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let answers = story["proposal"]["answers"].as_array().unwrap();
     assert!(answers.iter().any(|answer| answer["answer"] == "decline"), "{story}");
     let after_declining = used();
-    refuses_a_hidden_text(&house, &browser, &proxy);
+    refuses_a_hidden_text(&strongroom, &browser, &proxy);
     assert_eq!(used(), after_declining);
     // Chromium logs each response with an error status, also that to the false signature.
     browser.close(&[ONE_ALGORITHM, "422"]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Declines with the keyboard alone, after reading the text that will be signed.
@@ -225,14 +226,14 @@ fn refuses_false_facts(browser: &Browser, proxy: &TamperingProxy, page: &str) {
 }
 
 /// The text of any other proposal must be visible as a whole.
-fn refuses_a_hidden_text(house: &House, browser: &Browser, proxy: &TamperingProxy) {
-    let desk = &house.strongroom.desk;
+fn refuses_a_hidden_text(strongroom: &Deployment, browser: &Browser, proxy: &TamperingProxy) {
+    let desk = &strongroom.desk;
     let order = json!({ "scope": "everything", "reason": "a drill" });
-    let freeze = desk.client(&desk.institution.officer).post("/freezes", &order).ok();
+    let freeze = desk.security_officer().post("/freezes", &order).ok();
     let subject = json!({ "subject": { "unfreeze": { "freezes": [text(&freeze, "freeze")] } } });
     let proposal = text(&desk.initiator().post("/proposals", &subject).ok(), "proposal");
     proxy.change(&[("\"sheet\" open>", "\"sheet\"     >")]);
-    browser.goto(&house.at(&format!("/approvals/{proposal}")));
+    browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.click_on("Approve with passkey");
     browser.await_text("#result.bad", "show the text");
 }

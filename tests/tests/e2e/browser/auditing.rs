@@ -2,9 +2,10 @@
 //! the freezes.
 
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
-use super::house::{House, NETWORK, assert_fits};
+use super::NETWORK;
 
 const CLIENT: &str = "Baltic Mining";
 const REASON: &str = "Suspicious activity, under investigation";
@@ -20,22 +21,23 @@ const SHOW_DOWNLOADS: &str = "window.HTMLAnchorElement.prototype.click = () => {
 
 #[test]
 fn an_auditor_verifies_that_an_officer_froze_a_client() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
     let custody = desk.custody(NETWORK);
     desk.label_client(&custody, CLIENT);
     desk.initiator().wait("/interruptions", TIMEOUT, |stops| stops[0].is_null());
-    freeze_by_name(&house);
+    freeze_by_name(&strongroom);
     let freezes = desk.initiator().get("/freezes").ok();
     assert_eq!(freezes["items"][0]["scope"]["client"], desk.client_id(&custody));
-    audit(&house, freezes["items"][0]["position"].as_u64().unwrap());
-    house.close();
+    audit(&strongroom, freezes["items"][0]["position"].as_u64().unwrap());
+    strongroom.audit_and_stop();
 }
 
-fn freeze_by_name(house: &House) {
+fn freeze_by_name(strongroom: &Deployment) {
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(&house.strongroom.desk.institution.officer.id), "olga");
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
+    browser.accept_invitation(strongroom, &secret, "olga");
     browser.take_clicks();
     browser.click_on("Freeze…");
     browser.click_on("One client");
@@ -49,15 +51,16 @@ fn freeze_by_name(house: &House) {
     browser.click_on("Security");
     browser.await_text("h1", &format!("Withdrawals are stopped for {CLIENT}."));
     browser.await_text("main", &format!("{CLIENT}: frozen by you"));
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.assert_accessible();
     browser.close(&[]);
 }
 
-fn audit(house: &House, position: u64) {
+fn audit(strongroom: &Deployment, position: u64) {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(&house.strongroom.desk.institution.auditor.id), "eve");
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.auditor.id);
+    browser.accept_invitation(strongroom, &secret, "eve");
     browser.take_clicks();
     browser.click_on("Log");
     browser.await_text("h1", "The log has");

@@ -2,21 +2,22 @@
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, text};
 use strongroom_sandbox::regtest::COIN;
 
+use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, NETWORK, assert_fits};
 
 /// One name looks like a line of the statement, and the other is longer than its column.
 const MINT: &str = "mint(address {to}, uint256 {number_of_new_coins in eth})";
 const SWAP: &str = "swap(uint256 {amount in coin}, uint256 {least in coin})";
 
-/// Makes the destination of [`House::payment`] a contract with this function.
-fn admit(house: &House, contract: &str, function: &str) {
-    let desk = &house.strongroom.desk;
-    house.strongroom.networks.ethereum.must("anvil_setCode", json!([contract, "0x00"]));
-    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+/// Turns an allowlisted address into a contract with this function.
+fn admit(strongroom: &Deployment, contract: &str, function: &str) {
+    let desk = &strongroom.desk;
+    strongroom.networks.ethereum.must("anvil_setCode", json!([contract, "0x00"]));
+    let mut policy = desk.policy();
     let destinations = policy["destinations"].as_array_mut().unwrap();
     let entry = destinations.iter_mut().find(|entry| entry["address"] == contract).unwrap();
     entry["calls"] = json!(["pause()", function]);
@@ -24,21 +25,22 @@ fn admit(house: &House, contract: &str, function: &str) {
 }
 
 /// Returns the transfer's id.
-fn request_mint(house: &House, custody: &Custody, contract: &str) -> String {
+fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(house.initiator_id()), "ian");
-    browser.goto(&house.at("/destinations"));
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    browser.accept_invitation(strongroom, &secret, "ian");
+    browser.goto(&strongroom.server.page("/destinations"));
     browser.click_on("Only calls");
     browser.await_text("main table", MINT);
-    browser.goto(&house.at("/policy"));
+    browser.goto(&strongroom.server.page("/policy"));
     browser.await_text("main", MINT);
     let edit = format!("name=other&network={NETWORK}&address={}", address_of_nobody(NETWORK));
-    browser.goto(&house.at(&format!("/policy/change?{edit}")));
+    browser.goto(&strongroom.server.page(&format!("/policy/change?{edit}")));
     let draft = browser.await_shown("#draft").attribute("data-question").unwrap();
     assert!(draft.contains(MINT), "another change keeps the functions: {draft}");
 
-    browser.goto(&house.at(&format!("/withdrawals/new?account={}", custody.account)));
+    browser.goto(&strongroom.server.page(&format!("/withdrawals/new?account={}", custody.account)));
     browser.choose("To", contract);
     browser.choose("Function", "mint");
     browser.fill("Amount", "0");
@@ -48,7 +50,7 @@ fn request_mint(house: &House, custody: &Custody, contract: &str) -> String {
     // The field keeps the focus when the server answers.
     browser.type_text(".5");
     browser.await_text("#answer", "1,250.5 ETH");
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.assert_accessible();
     browser.click_on("Request the call");
     browser.await_text("h1", "The request to call mint of");
@@ -59,25 +61,26 @@ fn request_mint(house: &House, custody: &Custody, contract: &str) -> String {
 
 #[test]
 fn a_call_is_signed_only_if_its_values_are_visible() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let Payment { custody, destination, .. } = house.payment();
-    admit(&house, &destination, MINT);
-    let transfer = request_mint(&house, &custody, &destination);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
+    admit(&strongroom, &destination, MINT);
+    let transfer = request_mint(&strongroom, &custody, &destination);
     let row = desk.wait_for(&transfer, &["awaiting-approval"])["transaction"].take();
     let values = json!({ "to": custody.address, "number_of_new_coins": "1250500000000000000000" });
     assert_eq!(row["call"], json!({ "function": MINT, "values": values }));
     let proposal = text(&row, "proposal");
-    let printed = desk.approve_as(house.approver(1), &proposal).unwrap();
+    let printed = desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
     assert!(printed.contains(MINT) && printed.contains("1250.500"), "{printed}");
 
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(&house.approver(0).id), "ada");
-    house.approval_key(&browser);
-    browser.goto(&house.at(&format!("/approvals/together?proposal={proposal}")));
+    let secret = desk.invite(&desk.institution.approvers[0].id);
+    browser.accept_invitation(&strongroom, &secret, "ada");
+    browser.register_approval_key(&strongroom);
+    browser.goto(&strongroom.server.page(&format!("/approvals/together?proposal={proposal}")));
     browser.await_text("#together pre", "number_of_new_coins: 1250.500");
-    let page = house.at(&format!("/approvals/{proposal}"));
+    let page = strongroom.server.page(&format!("/approvals/{proposal}"));
     for (title, tampering) in [
         ("Calls", "nextElementSibling.remove()"),
         ("{to}", "nextElementSibling.hidden = true"),
@@ -93,20 +96,20 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
         browser.await_text("#result.bad", "Nothing was signed");
     }
     browser.goto(&page);
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.assert_accessible();
     browser.click_on("Approve with passkey");
     browser.await_text("#result.good", "The quorum is reached.");
 
-    let details = house.strongroom.settle(NETWORK, &transfer);
+    let details = strongroom.settle(NETWORK, &transfer);
     assert_eq!(details["attempts"][0]["effect"]["payments"][0]["to"], destination, "{details}");
     browser.close(&[ONE_ALGORITHM]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Requests the call on the command line, and returns its proposal.
-fn request_swap(house: &House, custody: &Custody, contract: &str) -> String {
-    let desk = &house.strongroom.desk;
+fn request_swap(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
+    let desk = &strongroom.desk;
     let output = desk
         .programs
         .cli()
@@ -122,17 +125,17 @@ fn request_swap(house: &House, custody: &Custody, contract: &str) -> String {
 
 #[test]
 fn an_allowance_is_shown_with_its_call() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let Payment { custody, destination, .. } = house.payment();
-    let token = house.strongroom.networks.ethereum.deploy(COIN);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
+    let token = strongroom.networks.ethereum.deploy(COIN);
     let asset = "ethereum-dev/coin".parse().unwrap();
     desk.admit(asset, &format!("erc20:{token}"));
     desk.keep_up(&custody);
     let in_token = desk.in_token(&custody, asset);
-    house.strongroom.deposit_token(&in_token, &token, 5_000_000);
-    admit(&house, &destination, SWAP);
-    desk.approve(&request_swap(&house, &in_token, &destination));
+    strongroom.deposit_token(&in_token, &token, 5_000_000);
+    admit(&strongroom, &destination, SWAP);
+    desk.approve(&request_swap(&strongroom, &in_token, &destination));
     let transfers = desk
         .initiator()
         .wait("/transactions", TIMEOUT, |page| page["items"][1]["allows"].is_string());
@@ -141,23 +144,24 @@ fn an_allowance_is_shown_with_its_call() {
 
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(house.initiator_id()), "ian");
-    browser.goto(&house.at(&format!("/withdrawals/{grant}")));
+    let secret = desk.invite(&desk.institution.initiator.id);
+    browser.accept_invitation(&strongroom, &secret, "ian");
+    browser.goto(&strongroom.server.page(&format!("/withdrawals/{grant}")));
     browser.await_text("h1", "grant an allowance");
     browser.click_on("Call …");
     browser.await_text("main", "1.5 COIN");
     browser.await_text("main", "Not revoked yet");
-    let details = house.strongroom.settle(NETWORK, &grant);
+    let details = strongroom.settle(NETWORK, &grant);
     assert_eq!(details["attempts"][0]["effect"]["payments"][0]["amount"], "0", "{details}");
     desk.initiator().wait("/transactions", TIMEOUT, |page| page["items"][2]["allows"] == call);
-    browser.goto(&house.at("/withdrawals"));
+    browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("main table", "revoke an allowance");
 
-    let log = house.strongroom.log_file().display().to_string();
+    let log = strongroom.log_file().display().to_string();
     for (transfer, words) in [(&call, "least: 1.5"), (&grant, "the allowance of a call")] {
         let (_, explanation) = desk.replay(&["explain", transfer, &log]);
         assert!(explanation.contains(words), "{explanation}");
     }
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

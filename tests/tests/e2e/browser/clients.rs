@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use strongroom_domain::key::Protocol;
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
-use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
+use super::{NETWORK, ODD_AMOUNT};
 
 /// The width of one square of a QR code, in pixels.
 const SQUARE: usize = 6;
@@ -14,16 +15,16 @@ const MARGIN: usize = 4;
 
 #[test]
 fn a_newcomer_adds_a_client_and_reads_its_statement() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
     // With a key in shares, each client has an address of their own.
     let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     desk.label_client(&custody, "Aurora Capital");
-    house.strongroom.deposit(&custody, ODD_AMOUNT);
-    let secret = house.invite(house.initiator_id());
+    strongroom.deposit(&custody, ODD_AMOUNT);
+    let secret = desk.invite(&desk.institution.initiator.id);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "ian");
+    browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
 
     browser.click_on("Clients");
@@ -56,11 +57,11 @@ fn a_newcomer_adds_a_client_and_reads_its_statement() {
     browser.await_text(".wide tbody", "+0.512345678901234567");
     println!("clicks: statement {}", browser.take_clicks());
     browser.resize(Window::PHONE);
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.click_on("Month before");
     browser.await_text(".wide tfoot", "0.000000000000000000");
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Draws the page's QR code from its SVG path, and decodes it with a library that didn't write it.

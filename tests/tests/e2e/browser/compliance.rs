@@ -2,28 +2,29 @@
 //! about funds.
 
 use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
-use super::house::{House, assert_fits};
+use super::NETWORK;
 
 /// Opens pages, and checks what their first lines say.
-fn reads(house: &House, browser: &Browser, pages: &[(&str, &str)]) {
+fn reads(strongroom: &Deployment, browser: &Browser, pages: &[(&str, &str)]) {
     for (path, heading) in pages {
-        browser.goto(&house.at(path));
+        browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", heading);
-        assert_fits(browser);
+        browser.assert_fits();
     }
 }
 
 #[test]
 fn an_auditor_verifies_receipts_in_the_browser() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let auditor = desk.client(&desk.institution.auditor);
-    let secret = house.invite(&desk.institution.auditor.id);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let auditor = desk.auditor();
+    let secret = desk.invite(&desk.institution.auditor.id);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "eve");
+    browser.accept_invitation(&strongroom, &secret, "eve");
     auditor.wait("/controls", TIMEOUT, |report| report["controls"].is_array());
     let empty = [
         ("/compliance", "No client has deposited anything yet."),
@@ -33,42 +34,42 @@ fn an_auditor_verifies_receipts_in_the_browser() {
         ("/compliance/report", "No client has deposited anything yet."),
         ("/receipts", "Verify a receipt"),
     ];
-    reads(&house, &browser, &empty);
+    reads(&strongroom, &browser, &empty);
 
-    let paid = house.strongroom.withdraw(&house.payment());
+    let paid = strongroom.withdraw(&strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4));
     let transfer = text(&paid["transaction"], "transaction");
     let last = paid["entries"].as_array().unwrap().last().unwrap()["position"].as_u64().unwrap();
     auditor
         .wait("/controls", TIMEOUT, |report| report["log"]["after"]["size"].as_u64() >= Some(last));
     // The policy demands no checks, so the control reports the payment as an exception.
     let control = "/compliance/controls/payments-are-cleared";
-    reads(&house, &browser, &[(control, "1 exception"), ("/compliance", "exceptions since")]);
+    reads(&strongroom, &browser, &[(control, "1 exception"), ("/compliance", "exceptions since")]);
     browser.tab_to(&format!("a.button[href='{control}']"));
     browser.press(Key::Enter);
     browser.await_path(control);
     browser.await_text("main", &transfer);
-    reads(&house, &browser, &[("/compliance/report", "The controls found")]);
+    reads(&strongroom, &browser, &[("/compliance/report", "The controls found")]);
     browser.await_text("main", &transfer);
 
-    verifies(&house, &browser, &transfer, last);
+    verifies(&strongroom, &browser, &transfer, last);
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// The receipts of a withdrawal, one of its entries, and a file that somebody has changed.
-fn verifies(house: &House, browser: &Browser, transfer: &str, last: u64) {
-    let desk = &house.strongroom.desk;
-    let auditor = desk.client(&desk.institution.auditor);
+fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u64) {
+    let desk = &strongroom.desk;
+    let auditor = desk.auditor();
     let verify = || {
         browser.tab_to("form[data-receipts] button");
         browser.press(Key::Enter);
     };
-    browser.goto(&house.at(&format!("/withdrawals/{transfer}")));
+    browser.goto(&strongroom.server.page(&format!("/withdrawals/{transfer}")));
     verify();
     let result = browser.await_text(".checks", "entries are in the log, and were not altered.");
     assert!(result.contains("witnesses signed the log"), "{result}");
     assert!(result.contains("Not verified: the log’s second signature"), "{result}");
-    assert_fits(browser);
+    browser.assert_fits();
 
     browser.tab_to("#proof summary");
     browser.press(Key::Enter);
@@ -77,12 +78,12 @@ fn verifies(house: &House, browser: &Browser, transfer: &str, last: u64) {
     browser.await_text("h1", &format!("Log entry {last}"));
     verify();
     browser.await_text(".checks", &format!("Entry {last} is in the log, and was not altered."));
-    assert_fits(browser);
+    browser.assert_fits();
 
-    let file = house.strongroom.root.join("transfer.tlog-proof");
+    let file = strongroom.root.join("transfer.tlog-proof");
     let receipts = auditor.text(&format!("/transactions/{transfer}/receipts"));
     let shown = file.display().to_string();
-    let policy = house.strongroom.root.join("policy");
+    let policy = strongroom.root.join("policy");
     std::fs::write(&policy, auditor.text("/log/policy")).unwrap();
     std::fs::write(&file, &receipts).unwrap();
     let (code, report) =
@@ -92,7 +93,7 @@ fn verifies(house: &House, browser: &Browser, transfer: &str, last: u64) {
         (0, receipts.matches("extra ").count())
     );
     let choose = || {
-        browser.goto(&house.at("/receipts"));
+        browser.goto(&strongroom.server.page("/receipts"));
         browser.await_shown("#receipts").write(&shown);
         verify();
     };
@@ -106,17 +107,17 @@ fn verifies(house: &House, browser: &Browser, transfer: &str, last: u64) {
 
 #[test]
 fn an_administrator_reads_nothing_about_compliance() {
-    let house = House::found();
-    let secret = house.invite(&house.strongroom.desk.institution.administrator.id);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.administrator.id);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    browser.enrol(&house.at(&format!("/enrol#{secret}")), "adam");
+    browser.enrol(&strongroom.server.page(&format!("/enrol#{secret}")), "adam");
     for path in ["/compliance", "/compliance/reserves", "/compliance/report", "/receipts/1"] {
-        browser.goto(&house.at(path));
+        browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", "No access");
         browser.await_text("main", "auditor");
-        assert_fits(&browser);
+        browser.assert_fits();
     }
     browser.close(&["403"]);
-    house.close();
+    strongroom.audit_and_stop();
 }

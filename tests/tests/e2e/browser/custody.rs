@@ -3,18 +3,19 @@
 use serde_json::Value;
 use strongroom_domain::Amount;
 use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
-use super::house::{House, NETWORK, assert_fits};
+use super::NETWORK;
 
 #[test]
 fn an_initiator_requests_a_withdrawal_in_the_browser() {
-    let house = House::found();
-    let secret = house.invite(house.initiator_id());
-    let payment = house.payment();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "ian");
+    browser.accept_invitation(&strongroom, &secret, "ian");
     let wallet = format!("/wallets/{}", payment.custody.wallet);
     for (path, heading) in [
         ("/", "Balances are not verified on chain"),
@@ -25,9 +26,9 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         (wallet.as_str(), "wallet"),
         ("/withdrawals?state=refused", "No withdrawals are in progress."),
     ] {
-        browser.goto(&house.at(path));
+        browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", heading);
-        assert_fits(&browser);
+        browser.assert_fits();
     }
 
     let decimals = |units| Amount::new(units).with_decimals(NETWORK.decimals());
@@ -39,28 +40,28 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         decimals(payment.amount),
         decimals(payment.fee_cap),
     );
-    browser.goto(&house.at(&form));
-    assert_fits(&browser);
+    browser.goto(&strongroom.server.page(&form));
+    browser.assert_fits();
     let address = browser.look("return document.querySelector('#answer .address').textContent");
     assert_eq!(address, payment.destination.as_str());
     let request = || {
         browser.tab_to("#request button");
         browser.press(Key::Enter);
         browser.await_text("h1", "awaiting approval");
-        assert_fits(&browser);
+        browser.assert_fits();
         browser.url()
     };
     let requested = request();
     // Who goes back and presses again comes to the same withdrawal.
-    browser.goto(&house.at(&form));
+    browser.goto(&strongroom.server.page(&form));
     assert_eq!(request(), requested);
-    browser.goto(&house.at("/withdrawals"));
+    browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("h1", "1 withdrawal is in progress.");
 
     // The page says that the log has new entries, and doesn't change by itself.
     let shown = browser.look("return document.querySelector('.foot [data-entry]').dataset.entry");
     let shown: u64 = shown.as_str().unwrap().parse().unwrap();
-    let desk = &house.strongroom.desk;
+    let desk = &strongroom.desk;
     desk.label_client(&payment.custody, "Aurora Capital");
     let is_newer = |newest: &Value| newest["size"].as_u64() > Some(shown);
     desk.initiator().wait("/log/checkpoint", TIMEOUT, is_newer);
@@ -71,8 +72,8 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.tab_to("form[data-path$='/cancel'] button");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "Cancelled.");
-    browser.goto(&house.at("/withdrawals"));
+    browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("h1", "No withdrawals are in progress.");
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

@@ -5,17 +5,18 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, TIMEOUT};
 
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, NETWORK, ODD_AMOUNT, sideways_scrolling};
+use super::{NETWORK, ODD_AMOUNT, add_many_clients};
 
 #[test]
 fn every_page_is_accessible_and_shows_labels_as_text() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let payment = Payment { amount: ODD_AMOUNT, ..house.payment() };
-    house.add_many_clients();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).with_amount(ODD_AMOUNT);
+    add_many_clients(&strongroom);
     let custody = &payment.custody;
     let label = |begin: &str| {
         let markup = format!("{begin} <script>document.title = 'owned'</script> & \"שלום\" '");
@@ -25,21 +26,21 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     };
     desk.label_wallet(custody, &label("wallet"));
     desk.label_client(custody, &label("client"));
-    let stranger = house.strongroom.stranger_address(NETWORK);
+    let stranger = strongroom.stranger_address(NETWORK);
     let stranger = Payment { destination: stranger, ..payment.clone() };
     let refused = desk.initiator().post("/transactions", &desk.request(&stranger));
     assert_eq!(refused.refused(), "destination-allowlist");
     let (transfer, proposal) = desk.ask(&payment);
 
-    let person = &house.approver(0).id;
+    let person = &desk.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];
     let rights = json!({"person": person, "roles": roles, "groups": ["approvers"]});
     desk.change_people(&json!({ "change-rights": rights }));
-    let secret = house.invite(person);
+    let secret = desk.invite(person);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "eve");
-    house.approval_key(&browser);
+    browser.accept_invitation(&strongroom, &secret, "eve");
+    browser.register_approval_key(&strongroom);
 
     desk.initiator().wait("/controls", TIMEOUT, |report| report["controls"].is_array());
 
@@ -66,10 +67,10 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     for (device, window) in [("desktop", Window::DESK), ("phone", Window::PHONE)] {
         browser.resize(window);
         for path in strongroom_console::paths() {
-            browser.goto(&house.at(&example(path)));
+            browser.goto(&strongroom.server.page(&example(path)));
             findings.extend(examine(&browser, path, device));
         }
-        browser.goto(&house.at("/"));
+        browser.goto(&strongroom.server.page("/"));
         browser.tab_to("button[data-open='freeze']");
         browser.press(Key::Enter);
         browser.await_shown("#freeze");
@@ -78,14 +79,14 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     findings.extend(browser.unexpected_messages(&[ONE_ALGORITHM]));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
     browser.close(&[ONE_ALGORITHM]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Returns everything that is wrong with the page that is shown.
 fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
     save_picture(browser, path, device);
     let mut faults = browser.accessibility_faults();
-    faults.extend(sideways_scrolling(browser));
+    faults.extend(browser.horizontal_overflow());
     if !browser.find("h1").is_some_and(|heading| heading.is_shown()) {
         faults.push("It shows no h1.".to_owned());
     }

@@ -2,40 +2,39 @@
 
 use strongroom_console::{assets, format::copyable_address};
 use strongroom_sandbox::browser::{Browser, Key, Window};
-
-use super::house::{House, assert_fits};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; \
     connect-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
 
 #[test]
 fn pages_fit_a_phone_and_load_nothing_external() {
-    let house = House::found();
-    headers(&house);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    headers(&strongroom);
     for window in [Window::PHONE, Window::DESK] {
         let browser = Browser::open(window);
         // The authenticator has no passkey, and the page reports this at once.
         let _authenticator = browser.authenticator();
-        browser.goto(&house.at("/sign-in"));
-        assert_fits(&browser);
+        browser.goto(&strongroom.server.page("/sign-in"));
+        browser.assert_fits();
         assert_eq!(browser.look("return document.documentElement.lang"), "en");
         browser.tab_to("#start");
         // Pages with content redirect to the sign-in page, whichever id they name.
-        let approval = format!("/approvals/{}", house.initiator_id());
+        let approval = format!("/approvals/{}", strongroom.desk.institution.initiator.id);
         for path in ["/", "/withdrawals", "/clients", "/approvals", "/queue", "/passkey", &approval]
         {
-            browser.goto(&house.at(path));
+            browser.goto(&strongroom.server.page(path));
             browser.await_path("/sign-in");
         }
-        links_survive_signing_in(&house, &browser);
+        links_survive_signing_in(&strongroom, &browser);
         addresses_are_copied_bare(&browser);
-        browser.goto(&house.at("/sign-in"));
+        browser.goto(&strongroom.server.page("/sign-in"));
         browser.tab_to("#name");
         browser.type_text("nobody");
         browser.press(Key::Enter);
         browser.await_text("#result.bad", "The passkey was not used");
-        browser.goto(&house.at("/enrol"));
-        assert_fits(&browser);
+        browser.goto(&strongroom.server.page("/enrol"));
+        browser.assert_fits();
         browser.tab_to("#invitation");
         browser.type_text(&"0".repeat(64));
         browser.tab_to("#name");
@@ -45,11 +44,11 @@ fn pages_fit_a_phone_and_load_nothing_external() {
         // Chromium logs each response with an error status.
         browser.close(&["/api/v1/sign-in/invitation"]);
     }
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// The script goes to where `#start` leads, after the person has signed in.
-fn links_survive_signing_in(house: &House, browser: &Browser) {
+fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
     let page = "/deposits?state=checking&q=a%26b#main";
     for (opened, next) in [
         (page, page),
@@ -58,9 +57,12 @@ fn links_survive_signing_in(house: &House, browser: &Browser) {
         ("/sign-in?to=https://example.com", "/"),
         ("/sign-in?to=javascript:alert(1)", "/"),
     ] {
-        browser.goto(&house.at(opened));
+        browser.goto(&strongroom.server.page(opened));
         browser.await_path("/sign-in");
-        assert_eq!(browser.look("return document.querySelector('#start').href"), house.at(next));
+        assert_eq!(
+            browser.look("return document.querySelector('#start').href"),
+            strongroom.server.page(next)
+        );
     }
 }
 
@@ -82,7 +84,7 @@ fn addresses_are_copied_bare(browser: &Browser) {
     assert_eq!(copied, serde_json::json!([address, address]));
 }
 
-fn headers(house: &House) {
+fn headers(strongroom: &Deployment) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let http = reqwest::Client::builder()
         .no_proxy()
@@ -105,7 +107,7 @@ fn headers(house: &House) {
         (files[2].as_str(), 200),
         ("/static/nothing", 404),
     ] {
-        let answer = runtime.block_on(http.get(house.at(path)).send()).unwrap();
+        let answer = runtime.block_on(http.get(strongroom.server.page(path)).send()).unwrap();
         assert_eq!(answer.status(), status, "{path}");
         let header = |name: &str| answer.headers().get(name).map(|value| value.to_str().unwrap());
         assert_eq!(header("content-security-policy"), Some(POLICY), "{path}");

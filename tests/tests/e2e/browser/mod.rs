@@ -11,7 +11,6 @@ mod compliance;
 mod custody;
 mod every_page;
 mod frame;
-mod house;
 mod new_wallet;
 mod newcomer;
 mod officer;
@@ -22,3 +21,39 @@ mod policy;
 mod review;
 mod security;
 mod together;
+
+use strongroom_domain::{Network, key::Protocol};
+use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::journey::{FINAL, TIMEOUT};
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+
+/// An amount in wei that needs all 18 decimals.
+const ODD_AMOUNT: u128 = 512_345_678_901_234_567;
+
+/// Adds 35 clients with 40-character names and 18-decimal balances.
+fn add_many_clients(strongroom: &Deployment) {
+    let Deployment { desk, networks, .. } = strongroom;
+    let places =
+        ["Aurora", "Zürcher", "Nordatlantische", "São Paulo", "Harbour", "Øresund", "Kyoto"];
+    let trades = ["Pensionskasse", "Capital", "Vermögensverwaltung", "Exchange", "Müller & Söhne"];
+    let names = places.iter().flat_map(|place| trades.map(|trade| format!("{place} {trade}")));
+    // With a key in shares, each client has an address of their own.
+    let first = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    desk.label_wallet(&first, "Omnibus wallet for institutional clients");
+    let mut accounts = Vec::new();
+    for (number, name) in (0_u128..).zip(names) {
+        let custody = if number == 0 { first.clone() } else { desk.neighbour(&first) };
+        let long_name = format!("{name} Beteiligungsgesellschaften International");
+        desk.label_client(&custody, &format!("{long_name:.39}."));
+        let wei = ODD_AMOUNT + number * 10_u128.pow(19);
+        networks.ethereum.transfer(0, &custody.address, wei);
+        accounts.push(custody.account);
+    }
+    // All deposits are confirmed by the same blocks, which saves time.
+    networks.mine(NETWORK, FINAL);
+    for account in accounts {
+        let path = format!("/accounts/{account}");
+        desk.initiator().wait(&path, TIMEOUT, |answer| answer["account"]["available"] != "0");
+    }
+}

@@ -1,21 +1,22 @@
 //! A newcomer sees how much is held, creates a wallet, and renames it.
 
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
-use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
+use super::{NETWORK, ODD_AMOUNT};
 
 #[test]
 fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let secret = house.invite(house.initiator_id());
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let secret = desk.invite(&desk.institution.initiator.id);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "ian");
+    browser.accept_invitation(&strongroom, &secret, "ian");
     let await_usable = |words: &str| {
         browser.await_text("main", words);
-        assert_fits(&browser);
+        browser.assert_fits();
         browser.assert_accessible();
     };
     await_usable("Welcome.");
@@ -50,11 +51,11 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     browser.goto(&wallet_page);
     browser.await_text("h1", "Daily payouts");
 
-    house.strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
-    browser.goto(&house.at("/"));
+    strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
+    browser.goto(&strongroom.server.page("/"));
     browser.await_text("h1", "Balances are not verified on chain");
     await_usable("0.5123");
     println!("clicks: see how much is held 0");
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

@@ -3,53 +3,53 @@
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{FINAL, text};
 
+use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, NETWORK, assert_fits};
 
 const APPROVE: &str = "form.answer[data-answer='approve'] button";
 
-fn others_agree_to_the_newcomers_proposal(house: &House) {
-    let desk = &house.strongroom.desk;
+fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
+    let desk = &strongroom.desk;
     let newcomer = desk.client(&desk.institution.approvers[2]);
     let order = json!({ "scope": "everything", "reason": "a trial" });
-    let freeze =
-        text(&desk.client(&desk.institution.officer).post("/freezes", &order).ok(), "freeze");
+    let freeze = text(&desk.security_officer().post("/freezes", &order).ok(), "freeze");
     newcomer
         .post("/proposals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
         .ok();
-    house.strongroom.attend().unwrap();
+    strongroom.attend().unwrap();
     assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["items"], json!([]));
 }
 
 #[test]
 fn a_newcomer_approves_once_whatever_happens_to_the_page() {
-    let house = House::found();
-    let payment = house.payment();
-    house.strongroom.desk.label_client(&payment.custody, "Müller & Söhne");
-    let newcomers = house.strongroom.invite_newcomers(&payment);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    strongroom.desk.label_client(&payment.custody, "Müller & Söhne");
+    let newcomers = strongroom.invite_newcomers(&payment);
     let page = format!("/approvals/{}", newcomers.proposal);
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
     browser.enrol(&newcomers.approver, "nia");
-    assert_eq!(browser.url(), house.at("/enrol"), "the address keeps no secret");
+    assert_eq!(browser.url(), strongroom.server.page("/enrol"), "the address keeps no secret");
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/passkey");
     browser.create_approval_key();
-    browser.goto(&house.at("/"));
+    browser.goto(&strongroom.server.page("/"));
     browser.await_text("section[aria-labelledby='limits']", "client-a-day");
     browser.await_shown("svg.chart");
-    assert_fits(&browser);
+    browser.assert_fits();
     // Without the others, the key can't approve yet.
-    browser.goto(&house.at(&page));
+    browser.goto(&strongroom.server.page(&page));
     browser.await_text("#hint", "Others must agree to your new approval key first.");
     browser.await_text("section[aria-labelledby='named']", "Tomás Rey");
-    house.strongroom.attend().unwrap();
+    strongroom.attend().unwrap();
 
     // The session ends while the page is open.
-    browser.goto(&house.at(&page));
+    browser.goto(&strongroom.server.page(&page));
     browser.forget_cookies();
     let approve = || {
         browser.tab_to(APPROVE);
@@ -63,7 +63,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     let passkeys = authenticator.export();
     browser.open_tab();
     browser.authenticator().copy(&passkeys);
-    browser.goto(&house.at(&page));
+    browser.goto(&strongroom.server.page(&page));
     browser.await_path("/sign-in");
     browser.tab_to("#name");
     browser.type_text("nia");
@@ -82,27 +82,27 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     approve();
     browser.await_text("#result.bad", "the proposal is");
     browser.show(&first);
-    browser.goto(&house.at("/"));
+    browser.goto(&strongroom.server.page("/"));
     browser.back();
     browser.await_path(&page);
     let open = format!("return document.querySelectorAll(\"{APPROVE}:not([disabled])\").length");
     assert_eq!(browser.look(&open), 0, "nobody can send it again");
 
-    house.strongroom.desk.wait_for(&newcomers.transfer, &["broadcast"]);
+    strongroom.desk.wait_for(&newcomers.transfer, &["broadcast"]);
     for _ in 0..FINAL {
-        house.strongroom.attend().unwrap();
+        strongroom.attend().unwrap();
     }
-    let paid = house.strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
+    let paid = strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
     assert_eq!(paid["proposal"]["answers"].as_array().unwrap().len(), 2, "{paid}");
-    others_agree_to_the_newcomers_proposal(&house);
+    others_agree_to_the_newcomers_proposal(&strongroom);
     // The server refused the request without a session, and the second answer.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);
-    looks_around(&house, &newcomers.viewer);
-    house.close();
+    looks_around(&strongroom, &newcomers.viewer);
+    strongroom.audit_and_stop();
 }
 
 /// The viewer looks around, creates a passkey later, sees everything, and can change nothing.
-fn looks_around(house: &House, link: &str) {
+fn looks_around(strongroom: &Deployment, link: &str) {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.goto(link);
@@ -112,28 +112,28 @@ fn looks_around(house: &House, link: &str) {
     browser.press(Key::Enter);
     browser.await_path("/");
     browser.await_text("h1", "Balances are not verified on chain");
-    browser.goto(&house.at("/passkey"));
+    browser.goto(&strongroom.server.page("/passkey"));
     browser.await_text("h1", "Create your passkey");
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.enrol(link, "vic");
     let code = browser.look("return document.querySelector('#codes li').textContent");
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/");
     browser.await_text("h1", "Balances are not verified on chain");
-    browser.goto(&house.at("/withdrawals"));
-    assert_fits(&browser);
+    browser.goto(&strongroom.server.page("/withdrawals"));
+    browser.assert_fits();
     browser.await_text("main", NETWORK.symbol());
     assert!(browser.find("a[href='/withdrawals/new']").is_none());
     browser.close(&[]);
-    has_lost_the_device(house, "vic", code.as_str().unwrap());
+    has_lost_the_device(strongroom, "vic", code.as_str().unwrap());
 }
 
 /// The person signs in with a recovery code on another device, which creates a new passkey.
-fn has_lost_the_device(house: &House, name: &str, code: &str) {
+fn has_lost_the_device(strongroom: &Deployment, name: &str, code: &str) {
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    browser.goto(&house.at("/sign-in"));
+    browser.goto(&strongroom.server.page("/sign-in"));
     browser.tab_to("details:has(form#recovery) > summary");
     browser.press(Key::Enter);
     browser.tab_to("#recovery-name");
@@ -142,11 +142,11 @@ fn has_lost_the_device(house: &House, name: &str, code: &str) {
     browser.type_text(code);
     browser.press(Key::Enter);
     browser.await_path("/");
-    assert_fits(&browser);
+    browser.assert_fits();
     // The person has two passkeys now.
     if authenticator.chooses_among_passkeys() {
         browser.forget_cookies();
-        house.sign_in(&browser, name);
+        browser.sign_in(strongroom, name);
     }
     browser.close(&[]);
 }

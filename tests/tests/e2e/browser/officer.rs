@@ -3,31 +3,31 @@
 
 use serde_json::{Value, json};
 use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
-use super::house::{House, assert_fits};
+use super::NETWORK;
 
 /// Changes the policy so that every withdrawal waits for an hour.
-pub(super) fn lock(house: &House) {
-    house.strongroom.desk.add_rule("an-hour", &json!({"delay": {"seconds": 3600}}));
+pub(super) fn lock(strongroom: &Deployment) {
+    strongroom.desk.add_rule("an-hour", &json!({"delay": {"seconds": 3600}}));
 }
 
 #[test]
 fn an_officer_stops_a_withdrawal_and_freezes_everything() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let secret = house.invite(&desk.institution.officer.id);
-    let payment = house.payment();
-    lock(&house);
-    let (transfer, proposal) = desk.ask(&payment);
-    desk.approve(&proposal);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let secret = desk.invite(&desk.institution.officer.id);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    lock(&strongroom);
+    let transfer = desk.start_withdrawal(&payment);
     desk.wait_for(&transfer, &["approved"]);
 
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "olga");
-    browser.goto(&house.at("/queue"));
-    assert_fits(&browser);
+    browser.accept_invitation(&strongroom, &secret, "olga");
+    browser.goto(&strongroom.server.page("/queue"));
+    browser.assert_fits();
     browser.await_text("main .sheet time", "min left");
     let shown = browser.look("return document.querySelector('main .address').textContent");
     assert_eq!(shown, payment.destination.as_str());
@@ -41,7 +41,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     let free = |account: &Value| account["account"]["pending"] == "0";
     let path = format!("/accounts/{}", payment.custody.account);
     desk.initiator().wait(&path, TIMEOUT, free);
-    browser.goto(&house.at("/queue"));
+    browser.goto(&strongroom.server.page("/queue"));
     browser.await_text("#empty", "Nothing waits.");
 
     browser.tab_to("button[data-open='freeze']");
@@ -52,10 +52,10 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.await_text("#freeze .good", "Frozen: every payment.");
     let refused = desk.initiator().post("/transactions", &desk.request(&payment));
     assert_eq!(refused.refused(), "frozen");
-    browser.goto(&house.at("/queue"));
-    assert_fits(&browser);
+    browser.goto(&strongroom.server.page("/queue"));
+    browser.assert_fits();
     browser.await_text("main .notice.stopped", "keys were seen on the street");
     assert!(!authenticator.passkeys().is_empty());
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

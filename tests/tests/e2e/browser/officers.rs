@@ -9,11 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
-use tempfile::TempDir;
-
-use super::house::assert_fits;
-use crate::spine::the_audit_agrees;
+use strongroom_sandbox::journey::{Custody, address_of_nobody, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.
@@ -21,8 +17,9 @@ const LISTED: usize = 9;
 /// When people must look again at a client or at the other institution: long after the test.
 const REVIEW_BY: &str = "2100-01-01T00:00:00.000000Z";
 
-struct Bank {
-    strongroom: Deployment,
+/// Drives one institution's side of the Travel Rule exchange: its compliance server, compliance officer and client.
+struct Vasp<'a> {
+    strongroom: &'a Deployment,
     compliance: ComplianceServer,
     custody: Custody,
     client: String,
@@ -32,8 +29,6 @@ struct Bank {
     officer: Client,
     /// The link with which the officer signs in first.
     link: String,
-    // Declared last, because the processes write to it until they end.
-    root: TempDir,
 }
 
 /// The officer's client of the custody server.
@@ -49,23 +44,19 @@ fn officer(deployment: &Deployment) -> Client {
     Client::new(&desk.url, &file)
 }
 
-impl Bank {
-    /// An institution whose only client has this name.
-    fn open(lei: &str, name: &str, networks: Networks) -> Self {
-        let root = tempfile::tempdir().unwrap();
-        // Two institutions that pay each other can't have the same people and keys.
-        let strongroom = Deployment::found(root.path(), networks, None, None);
-        let custody = strongroom.desk.custody(NETWORK);
-        strongroom.deposit(&custody, amounts(NETWORK).0);
+impl<'a> Vasp<'a> {
+    /// Starts a compliance server, and funds one client with this name.
+    fn new(strongroom: &'a Deployment, lei: &str, name: &str) -> Self {
+        let custody = strongroom.funded_wallet(NETWORK, 1);
         let listed = strongroom.networks.ethereum.account(LISTED).to_string();
-        let compliance = ComplianceServer::start(&strongroom, lei, &listed);
+        let compliance = ComplianceServer::start(strongroom, lei, &listed);
         let link = compliance.invite_officer(&strongroom.desk);
-        let person = root.path().join("person.json");
+        let person = strongroom.root.join("person.json");
         std::fs::write(&person, json!({ "names": [name] }).to_string()).unwrap();
         let client = strongroom.desk.client_id(&custody);
-        let officer = officer(&strongroom);
+        let officer = officer(strongroom);
         let person = person.display().to_string();
-        Self { strongroom, compliance, custody, client, person, officer, link, root }
+        Self { strongroom, compliance, custody, client, person, officer, link }
     }
 
     /// A compliance officer proposes something, and two others agree.
@@ -86,7 +77,7 @@ impl Bank {
     /// Demands that compliance clears each payment, and serves active clients only.
     fn demand_clearances(&self, destinations: &[&str]) {
         let desk = &self.strongroom.desk;
-        let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+        let mut policy = desk.policy();
         let compliance = &mut policy["compliance"];
         compliance["clients"] = json!({ "classes": ["basic"] });
         compliance["services"] = json!({
@@ -137,17 +128,12 @@ impl Bank {
         self.compliance.run(&named);
     }
 
-    fn payment(&self, destination: &str, amount: u128) -> Payment {
-        let custody = self.custody.clone();
-        let destination = destination.to_owned();
-        Payment { custody, destination, amount, fee_cap: amounts(NETWORK).2 }
-    }
-
     /// Asks for a payment to the other's client. Returns it once the other institution has agreed, with its proposal.
     fn ask(&self, other: &Self, amount: u128) -> (String, String) {
         let desk = &self.strongroom.desk;
         let began = Instant::now();
-        let (transfer, proposal) = desk.ask(&self.payment(&other.custody.address, amount));
+        let (transfer, proposal) =
+            desk.ask(&self.custody.withdrawal(&other.custody.address, amount));
         desk.wait_for(&transfer, &["awaiting-approval"]);
         println!("`checking` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
@@ -156,12 +142,10 @@ impl Bank {
     /// Has the payment approved, and waits until the other institution has credited its client.
     fn pay(&self, transfer: &str, proposal: &str, other: &Self, amount: u128) {
         let to = &other.strongroom.desk;
-        let path = format!("/accounts/{}", other.custody.account);
-        let wanted = to.available(&other.custody.account).checked_add(amount).unwrap().to_string();
+        let wanted = to.available(&other.custody.account).checked_add(amount).unwrap();
         self.strongroom.desk.approve(proposal);
         self.strongroom.settle(NETWORK, transfer);
-        to.initiator()
-            .wait(&path, TIMEOUT, |account| account["account"]["available"] == wanted.as_str());
+        to.await_available(&other.custody.account, wanted);
     }
 
     /// An officer opens a case in the browser, and stops the payment. The quorum for compliance clears it again.
@@ -173,7 +157,7 @@ impl Bank {
         let open = |path: &str| {
             browser.goto(&format!("{pages}{path}"));
             browser.await_shown("h1");
-            assert_fits(&browser);
+            browser.assert_fits();
             browser.assert_accessible();
         };
         let client = format!("/clients/{}", self.client);
@@ -228,11 +212,14 @@ fn sanction(on: &Deployment, address: &str) {
 fn two_institutions_pay_each_other_by_the_travel_rule() {
     let networks = Networks::without_bitcoin();
     let ethereum = networks.ethereum.shared();
-    let alices_bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", networks);
+    // The two institutions must not share users or keys.
+    let first = Deployment::temporary_with_new_genesis(networks, None);
+    let alices_bank = Vasp::new(&first, "529900T8BM49AURSDO55", "Smith, Alice");
     let networks = Networks { ethereum, ..Networks::without_bitcoin() };
-    let bobs_bank = Bank::open("5493001KJTIIGC8Y1R12", "Jones, Bob", networks);
+    let second = Deployment::temporary_with_new_genesis(networks, None);
+    let bobs_bank = Vasp::new(&second, "5493001KJTIIGC8Y1R12", "Jones, Bob");
     let sanctioned = address_of_nobody(NETWORK);
-    sanction(&alices_bank.strongroom, &sanctioned);
+    sanction(&first, &sanctioned);
     for (bank, peer) in [(&alices_bank, &bobs_bank), (&bobs_bank, &alices_bank)] {
         bank.demand_clearances(&[&peer.custody.address, &sanctioned]);
         bank.admit_client();
@@ -244,9 +231,9 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let listed = alices_bank.strongroom.networks.ethereum.account(LISTED).to_string();
     let refused = desk
         .initiator()
-        .post("/transactions", &desk.request(&alices_bank.payment(&listed, amount)));
+        .post("/transactions", &desk.request(&alices_bank.custody.withdrawal(&listed, amount)));
     assert_eq!(refused.refused(), "destination-listed");
-    let (refused, _) = desk.ask(&alices_bank.payment(&sanctioned, amount));
+    let (refused, _) = desk.ask(&alices_bank.custody.withdrawal(&sanctioned, amount));
     desk.wait_for(&refused, &["refused"]);
 
     alices_bank.name_payee(&bobs_bank);
@@ -258,11 +245,11 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let (transfer, proposal) = bobs_bank.ask(&alices_bank, back);
     bobs_bank.pay(&transfer, &proposal, &alices_bank, back);
 
-    let told = alices_bank.export(&alices_bank.root.path().join("export"));
+    let told = alices_bank.export(&alices_bank.strongroom.root.join("export"));
     assert!(told.contains("Smith, Alice") && !told.contains("circles"), "{told}");
     for bank in [&alices_bank, &bobs_bank] {
-        the_audit_agrees(&bank.strongroom);
-        let lists = bank.root.path().join("compliance/data/lists").display().to_string();
+        bank.strongroom.audit();
+        let lists = bank.strongroom.root.join("compliance/data/lists").display().to_string();
         let log = bank.strongroom.log_file().display().to_string();
         let (code, report) = bank.strongroom.desk.replay(&["lists", &lists, &log]);
         assert_eq!(code, 0, "{report}");

@@ -2,20 +2,21 @@
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
-use super::house::House;
+use super::{NETWORK, add_many_clients};
 
 #[test]
 fn a_manager_pays_for_a_client_chosen_by_name() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let payment = house.payment();
-    house.add_many_clients();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    add_many_clients(&strongroom);
     desk.label_client(&payment.custody, "Kalmar Shipping");
-    let secret = house.invite(house.initiator_id());
+    let secret = desk.invite(&desk.institution.initiator.id);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "ian");
+    browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
 
     browser.click_on("Withdrawals");
@@ -51,7 +52,7 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
 
     let client = desk.client_id(&payment.custody);
     let freeze = json!({"scope": {"client": client}, "reason": "the client reported a theft"});
-    desk.client(&desk.institution.officer).post("/freezes", &freeze).ok();
+    desk.security_officer().post("/freezes", &freeze).ok();
     browser.click_on("Withdrawals");
     browser.await_text("main table", "The client is frozen.");
     browser.click_on("Kalmar Shipping");
@@ -63,5 +64,5 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     browser.await_text("h1", "for Kalmar Shipping is credited.");
     browser.await_text("main", "Credited to the client");
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

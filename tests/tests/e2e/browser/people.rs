@@ -1,19 +1,20 @@
 //! A new approver gets from an invitation to an approval key, with the pages alone.
 
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, assert_fits};
 
 const NAME: &str = "Ines Almeida Rodrigues de Vasconcelos Sá";
 
 #[test]
 fn an_invited_approver_gets_a_name_and_a_key() {
-    let house = House::found();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let inviter = Browser::open(Window::DESK);
     let _inviters_device = inviter.authenticator();
-    house.enrol(&inviter, &house.invite(house.initiator_id()), "tom");
-    inviter.goto(&house.at("/people"));
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    inviter.accept_invitation(&strongroom, &secret, "tom");
+    inviter.goto(&strongroom.server.page("/people"));
     inviter.take_clicks();
     inviter.fill("Name", NAME);
     inviter.fill("E-mail address", "ines@example.com");
@@ -24,7 +25,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     println!("clicks: invite-a-person {}", inviter.take_clicks());
     inviter.assert_accessible();
     inviter.click_on("I have copied it");
-    approve_change(&house, &inviter, "Enrol");
+    approve_change(&strongroom, &inviter, "Enrol");
 
     let newcomer = Browser::open(Window::PHONE);
     let _newcomers_device = newcomer.authenticator();
@@ -36,7 +37,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     newcomer.click_on("Create the key");
     let key_link = newcomer.await_text("#key-link", "/people/");
     println!("clicks: accept-an-invitation {}", newcomer.take_clicks());
-    assert_fits(&newcomer);
+    newcomer.assert_fits();
     newcomer.click_on("Your rights and e-mail address");
     newcomer.await_text("h1", NAME);
     newcomer.await_text("main", "Can’t approve");
@@ -45,19 +46,19 @@ fn an_invited_approver_gets_a_name_and_a_key() {
 
     inviter.goto(&key_link);
     inviter.click_on("Propose this key");
-    approve_change(&house, &inviter, "Add key");
+    approve_change(&strongroom, &inviter, "Add key");
     newcomer.goto(&key_link);
     newcomer.await_text("main", "Active");
     newcomer.close(&[ONE_ALGORITHM]);
     inviter.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }
 
 /// Opens the change that the list of people shows as waiting, and lets two others approve it.
-fn approve_change(house: &House, browser: &Browser, change: &str) {
+fn approve_change(strongroom: &Deployment, browser: &Browser, change: &str) {
     browser.await_text("section[aria-labelledby='waiting']", NAME);
     let link = browser.await_shown("section[aria-labelledby='waiting'] a");
     assert_eq!(link.text(), change);
     let path = link.attribute("href").unwrap();
-    house.strongroom.desk.approve(path.rsplit('/').next().unwrap());
+    strongroom.desk.approve(path.rsplit('/').next().unwrap());
 }

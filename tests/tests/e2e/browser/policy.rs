@@ -4,23 +4,25 @@
 use serde_json::json;
 use strongroom_console::format::network_name;
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
-use super::house::{House, NETWORK};
+use super::NETWORK;
 
 #[test]
 fn a_destination_is_added_and_a_limit_is_raised() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let address = house.strongroom.stranger_address(NETWORK);
-    let mut rival = desk.initiator().get("/policy").ok()["policy"].take();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let address = strongroom.stranger_address(NETWORK);
+    let mut rival = desk.policy();
     let version = rival["version"].as_u64().unwrap() + 1;
     rival["version"] = json!(version);
     rival["proposal_lifetime_s"] = json!(7_200);
     desk.initiator().post("/proposals", &json!({"subject": {"policy-change": rival}})).ok();
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(house.initiator_id()), "ian");
+    let secret = desk.invite(&desk.institution.initiator.id);
+    browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
 
     browser.click_on("Destinations");
@@ -45,13 +47,13 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     println!("clicks: add a destination and raise a limit {}", browser.take_clicks());
 
     let url = browser.url();
-    browser.goto(&house.at("/policy"));
+    browser.goto(&strongroom.server.page("/policy"));
     browser.await_text("main", "Only one of these changes can come into force.");
     browser.assert_accessible();
     desk.approve(url.rsplit('/').next().unwrap());
     desk.initiator().wait("/policy", TIMEOUT, |answer| answer["policy"]["version"] == version);
 
-    browser.goto(&house.at("/policy"));
+    browser.goto(&strongroom.server.page("/policy"));
     let page = browser.await_text("main", "Up to 12.5 ETH needs 2 of approvers");
     assert!(page.contains("Another change came first."), "{page}");
     browser.click_on("Destinations");
@@ -61,5 +63,5 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     let draft = browser.await_text("main", "Nothing is proposed yet.");
     assert!(draft.contains("Removed") && draft.contains("known as \"Clinic, Basel\""), "{draft}");
     browser.close(&[]);
-    house.close();
+    strongroom.audit_and_stop();
 }

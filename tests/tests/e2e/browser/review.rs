@@ -2,14 +2,14 @@
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::ComplianceServer;
+use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
+use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, assert_fits};
 
 /// Enrols, and creates a key to which others agree. Officers do this once.
-fn enrol(house: &House, browser: &Browser, link: &str, name: &str) {
+fn enrol(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
     browser.enrol(link, name);
     browser.click_on("I have stored them");
     browser.click_on("Aurora Capital");
@@ -17,7 +17,7 @@ fn enrol(house: &House, browser: &Browser, link: &str, name: &str) {
     browser.click_on("Create the key");
     browser.await_text("#result.good", "The key is made");
     browser.assert_accessible();
-    house.strongroom.desk.agree_to_keys().unwrap();
+    strongroom.desk.agree_to_keys().unwrap();
 }
 
 /// Opens the payment's page once the compliance server has read that the officer has a key.
@@ -35,7 +35,7 @@ fn open_payment(browser: &Browser, pages: &str) {
     browser.await_text("h1", "Credit 0.001 ETH to Aurora Capital?");
     browser.await_text("main", "on the list “own”. Its entry: an example");
     browser.await_text("#usually", "0 from this sender. Typically 5 ETH");
-    assert_fits(browser);
+    browser.assert_fits();
     browser.assert_accessible();
 }
 
@@ -57,21 +57,20 @@ fn pass_on(browser: &Browser, proposal: &str) -> String {
 
 #[test]
 fn two_officers_decide_only_at_the_compliance_server() {
-    let house = House::found();
-    let strongroom = &house.strongroom;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;
-    let payment = house.payment();
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     desk.label_client(&payment.custody, "Aurora Capital");
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
-    let compliance = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", &listed);
+    let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
     let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "deposit");
     let first_link = compliance.invite_officer(desk);
-    let second_link = compliance.invite_as_officer(desk, &house.approver(2).id);
+    let second_link = compliance.invite_as_officer(desk, &desk.institution.approvers[2].id);
 
     let first = Browser::open(Window::DESK);
     let _first_device = first.authenticator();
-    enrol(&house, &first, &first_link, "olga");
+    enrol(&strongroom, &first, &first_link, "olga");
     open_payment(&first, &compliance.pages);
     first.click_on("Credit it");
     first.fill("Reason", "the authority has licensed it");
@@ -93,7 +92,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     let second = Browser::open(Window::PHONE);
     let _second_device = second.authenticator();
-    enrol(&house, &second, &second_link, "priya");
+    enrol(&strongroom, &second, &second_link, "priya");
     open_payment(&second, &compliance.pages);
     second.await_text("main", "the authority has licensed it");
     second.await_text("#signed", "Signed by person");
@@ -109,7 +108,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.close(&[ONE_ALGORITHM]);
 
     // Whoever also has the officer's token can't use the passkey of the compliance server for a payment.
-    let officer = house.approver(2);
+    let officer = &desk.institution.approvers[2];
     let people = desk.initiator().get("/people").ok();
     let mut people = people["people"].as_array().unwrap().iter();
     let person = people.find(|person| person["person"] == officer.id.as_str()).unwrap();
@@ -119,5 +118,5 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &answer);
     assert_eq!(response.refused(), "approval-key-unknown");
     drop(compliance);
-    house.close();
+    strongroom.audit_and_stop();
 }

@@ -9,17 +9,15 @@ use strongroom_domain::{
     signer::{Running, Visited},
     statement,
 };
-use strongroom_fixtures::founding::{label, public, sign};
+use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
-use strongroom_sandbox::deployment::Desk;
+use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_transport::codes::{Codes, Content, Scan};
 use uuid::Uuid;
 
-use super::{
-    house::{House, assert_fits},
-    officer::lock,
-};
+use super::NETWORK;
+use super::officer::lock;
 
 /// Pages of an institution where nothing has happened.
 const QUIET: [(&str, &str); 4] = [
@@ -29,33 +27,33 @@ const QUIET: [(&str, &str); 4] = [
     ("/security/drills", "No recovery drill is overdue."),
 ];
 
-fn read(house: &House, browser: &Browser, path: &str, title: &str) {
-    browser.goto(&house.at(path));
+fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {
+    browser.goto(&strongroom.server.page(path));
     browser.await_text("h1", title);
-    assert_fits(browser);
+    browser.assert_fits();
 }
 
 #[test]
 fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
-    let mut house = House::found();
-    let secret = house.invite(&house.strongroom.desk.institution.officer.id);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
     let nothing_stops = |stops: &Value| *stops == json!([]);
-    house.strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "olga");
+    browser.accept_invitation(&strongroom, &secret, "olga");
     for (path, title) in QUIET {
-        read(&house, &browser, path, title);
+        read(&strongroom, &browser, path, title);
     }
 
     // The other signers can still sign.
-    house.strongroom.signers[0].stop();
+    strongroom.signers[0].stop();
     let is_offline = |signers: &Value| {
         signers["items"].as_array().unwrap().iter().any(|signer| signer["behind"].is_null())
     };
-    house.strongroom.desk.initiator().wait("/signers", TIMEOUT, is_offline);
-    house.strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
-    read(&house, &browser, "/security", "Withdrawals work.");
+    strongroom.desk.initiator().wait("/signers", TIMEOUT, is_offline);
+    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text("section[aria-labelledby='signers']", "Offline");
 
     // Everything in the dialog is chosen already.
@@ -64,21 +62,21 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.await_shown("#freeze [type=submit]");
     browser.press(Key::Enter);
     browser.await_text("#freeze .good", "Frozen: every payment.");
-    read(&house, &browser, "/security", "All withdrawals are stopped.");
+    read(&strongroom, &browser, "/security", "All withdrawals are stopped.");
 
     browser.tab_to("form[data-kind='unfreeze'] button");
     browser.press(Key::Enter);
     browser.await_text("section[aria-labelledby='frozen']", "Lift it: 0 of");
-    assert_fits(&browser);
-    let proposals = house.strongroom.desk.initiator().get("/approvals?kind=unfreeze").ok();
-    house.strongroom.desk.approve(&text(&proposals["items"][0], "proposal"));
-    house.strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
-    read(&house, &browser, "/security", "Withdrawals work.");
+    browser.assert_fits();
+    let proposals = strongroom.desk.initiator().get("/approvals?kind=unfreeze").ok();
+    strongroom.desk.approve(&text(&proposals["items"][0], "proposal"));
+    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text(".steps", "All withdrawals: a quorum lifted the freeze");
     assert!(browser.find("#frozen").is_none());
     browser.close(&[]);
-    house.strongroom.signers[0].start();
-    house.close();
+    strongroom.signers[0].start();
+    strongroom.audit_and_stop();
 }
 
 /// Enrols an offline signer, for which nothing waits. Returns the texts of the QR codes that it shows after its first
@@ -124,22 +122,22 @@ fn codes_of_a_visit(desk: &Desk) -> String {
 
 #[test]
 fn an_initiator_finds_out_why_a_withdrawal_waits() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
-    let secret = house.invite(house.initiator_id());
-    let payment = house.payment();
-    lock(&house);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
+    let secret = desk.invite(&desk.institution.initiator.id);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    lock(&strongroom);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &secret, "ian");
+    browser.accept_invitation(&strongroom, &secret, "ian");
     let (transfer, proposal) = desk.ask(&payment);
     let waits_for = |what: &str| {
-        read(&house, &browser, "/withdrawals", "1 withdrawal is in progress.");
+        read(&strongroom, &browser, "/withdrawals", "1 withdrawal is in progress.");
         browser.await_text("main table", what);
         browser.tab_to(&format!("a[href='/withdrawals/{transfer}']"));
         browser.press(Key::Enter);
         browser.await_text("h1", &format!("Waiting for {what}"));
-        assert_fits(&browser);
+        browser.assert_fits();
     };
     waits_for("approvers: 0 of");
     desk.approve(&proposal);
@@ -150,29 +148,29 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     let freeze = json!({
         "scope": {"wallet": payment.custody.wallet}, "reason": "its key was seen on the street",
     });
-    desk.client(&desk.institution.officer).post("/freezes", &freeze).ok();
+    desk.security_officer().post("/freezes", &freeze).ok();
     let is_told = |alarms: &Value| {
         alarms.as_array().unwrap().iter().any(|alarm| alarm["subject"] == transfer.as_str())
     };
     desk.initiator().wait("/alarms", TIMEOUT, is_told);
-    read(&house, &browser, "/security", "Withdrawals are stopped for");
+    read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
     browser.await_text("section[aria-labelledby='alarms']", "You: propose to lift the freeze");
     browser.tab_to(&format!("#alarms + table a[href='/withdrawals/{transfer}']"));
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 
     // A hand scanner types the answers of an offline signer.
-    browser.goto(&house.at("/security/visits"));
+    browser.goto(&strongroom.server.page("/security/visits"));
     browser.await_shown("#codes").write(&codes_of_a_visit(desk));
     browser.await_text("#result.good", "Visit 1 is recorded.");
-    browser.goto(&house.at("/security/visits"));
+    browser.goto(&strongroom.server.page("/security/visits"));
     browser.await_text("main table", "004417");
-    assert_fits(&browser);
+    browser.assert_fits();
 
     // Only officers, auditors and administrators see what was refused.
-    browser.goto(&house.at("/security/sign-ins"));
+    browser.goto(&strongroom.server.page("/security/sign-ins"));
     browser.await_text("h1", "No access");
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.close(&["403"]);
-    house.close();
+    strongroom.audit_and_stop();
 }

@@ -1,24 +1,26 @@
 //! An approver chooses several withdrawals, and signs once.
 
 use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
+use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, NETWORK, assert_fits};
 
 #[test]
 fn one_passkey_signature_approves_several_withdrawals() {
-    let house = House::found();
-    let desk = &house.strongroom.desk;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let desk = &strongroom.desk;
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    house.enrol(&browser, &house.invite(&house.approver(0).id), "ada");
-    house.approval_key(&browser);
-    let payment = house.payment();
+    let secret = desk.invite(&desk.institution.approvers[0].id);
+    browser.accept_invitation(&strongroom, &secret, "ada");
+    browser.register_approval_key(&strongroom);
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let (transfer, first) = desk.ask(&payment);
     let (_, second) = desk.ask(&payment);
-    desk.approve_as(house.approver(1), &first).unwrap();
+    desk.approve_as(&desk.institution.approvers[1], &first).unwrap();
 
-    browser.goto(&house.at("/approvals"));
+    browser.goto(&strongroom.server.page("/approvals"));
     browser.click_on("Approve several");
     browser.await_path("/approvals/together");
     for proposal in [&first, &second] {
@@ -26,7 +28,7 @@ fn one_passkey_signature_approves_several_withdrawals() {
     }
     browser.await_text("#together button", "Approve 2 with passkey");
     browser.await_text("#together pre", &payment.destination);
-    assert_fits(&browser);
+    browser.assert_fits();
     browser.assert_accessible();
 
     // The browser signs only a text that is visible.
@@ -36,7 +38,7 @@ fn one_passkey_signature_approves_several_withdrawals() {
     browser.look("document.querySelector('#together pre').hidden = false; return true");
     browser.click_on("Approve 2 with passkey");
     browser.await_text("#result.good", "You approved 2. The quorum is reached for 1.");
-    house.strongroom.settle(NETWORK, &transfer);
+    strongroom.settle(NETWORK, &transfer);
     browser.close(&[ONE_ALGORITHM]);
-    house.close();
+    strongroom.audit_and_stop();
 }

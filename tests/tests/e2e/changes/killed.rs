@@ -5,9 +5,10 @@
 //! begins the change again, in another epoch. The old shares sign until all holders have confirmed
 //! the new ones.
 
-use super::House;
+use super::{ThresholdKey, start};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_sandbox::journey::TIMEOUT;
 
 /// The events after which a process is killed, and how many of them.
@@ -18,14 +19,14 @@ const POINTS: [(&str, usize); 4] = [
     ("key.epoch-confirmed", 1),
 ];
 
-impl House {
+impl ThresholdKey {
     /// Starts a refresh and waits until the log has `more` events of a kind, or the refresh has
     /// ended.
     fn begin(&self, kind: &str, more: usize) {
-        let proposal = self.ask(&json!({}));
+        let proposal = self.propose_change(&json!({}));
         let seen = self.events(kind);
         let advanced = self.events("key.epoch-advanced");
-        self.strongroom.desk.approve(&proposal);
+        self.desk.approve(&proposal);
         let started = Instant::now();
         while self.events(kind) < seen + more && self.events("key.epoch-advanced") == advanced {
             assert!(started.elapsed() < TIMEOUT, "no {kind}");
@@ -34,11 +35,12 @@ impl House {
     }
 
     /// Waits until the change has ended in an epoch after `before`, of which all three have a share.
-    fn ends_well(&self, before: u64) -> u64 {
-        let epoch = self.changed();
-        assert!(epoch > before, "the change came to nothing: {}", self.key());
-        for signer in 0..3 {
-            assert!(self.shares(signer).contains(&epoch), "{signer}: {:?}", self.shares(signer));
+    fn ends_well(&self, signers: &[SignerProcess], before: u64) -> u64 {
+        let epoch = self.await_change();
+        assert!(epoch > before, "the change came to nothing: {}", self.details());
+        for signer in &signers[..3] {
+            let shares = self.shares(signer);
+            assert!(shares.contains(&epoch), "{}: {shares:?}", signer.id);
         }
         epoch
     }
@@ -46,43 +48,41 @@ impl House {
 
 #[test]
 fn all_signers_end_in_one_epoch_even_if_one_is_killed() {
-    let mut house = House::furnished();
+    let (mut strongroom, payment, key) = start();
     let mut epoch = 1;
     for (signer, (kind, more)) in (0..3).cycle().zip(POINTS.iter().cycle()).take(6) {
-        house.begin(kind, *more);
-        house.strongroom.signers[signer].kill();
-        house.strongroom.signers[signer].start();
-        epoch = house.ends_well(epoch);
+        key.begin(kind, *more);
+        strongroom.signers[signer].kill();
+        strongroom.signers[signer].start();
+        epoch = key.ends_well(&strongroom.signers, epoch);
     }
-    house.pay();
+    strongroom.withdraw(&payment);
     // One signer hangs while the others exchange messages; then one of those is killed.
-    house.strongroom.signers[2].signal("STOP");
-    house.begin("key.round-published", 2);
-    house.strongroom.signers[0].kill();
-    house.strongroom.signers[0].start();
-    house.strongroom.signers[2].signal("CONT");
-    house.ends_well(epoch);
-    assert!(house.events("key.change-retried") > 0, "who lost its part begins again");
+    strongroom.signers[2].signal("STOP");
+    key.begin("key.round-published", 2);
+    strongroom.signers[0].kill();
+    strongroom.signers[0].start();
+    strongroom.signers[2].signal("CONT");
+    key.ends_well(&strongroom.signers, epoch);
+    assert!(key.events("key.change-retried") > 0, "who lost its part begins again");
     for signer in 0..3 {
-        house.strongroom.signers[signer].kill();
-        house.pay();
-        house.strongroom.signers[signer].start();
+        strongroom.signers[signer].kill();
+        strongroom.withdraw(&payment);
+        strongroom.signers[signer].start();
     }
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn all_signers_end_in_one_epoch_even_if_the_server_is_killed() {
-    let mut house = House::furnished();
+    let (mut strongroom, payment, key) = start();
     let mut epoch = 1;
     for (kind, more) in POINTS {
-        house.begin(kind, more);
-        house.strongroom.server.kill();
-        house.strongroom.server.start();
-        epoch = house.ends_well(epoch);
-        house.pay();
+        key.begin(kind, more);
+        strongroom.server.kill();
+        strongroom.server.start();
+        epoch = key.ends_well(&strongroom.signers, epoch);
+        strongroom.withdraw(&payment);
     }
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.audit_and_stop();
 }

@@ -1,13 +1,14 @@
 //! Restores a lost share from the officers' backup pieces while a key change waits for it.
 //! Operators and officers use a real terminal, and a piece that doesn't fit is asked for again.
 
-use super::House;
+use super::start;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use strongroom_sandbox::deployment::SignerProcess;
+use strongroom_domain::Network;
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// A command in a terminal, which util-linux's `script` provides.
@@ -77,159 +78,155 @@ fn words(screen: &str) -> String {
     words.join(" ")
 }
 
-impl House {
-    fn at_terminal(&self, signer: usize, arguments: &[&str]) -> Terminal {
-        let program = self.strongroom.desk.programs.signer();
-        Terminal::of(&self.strongroom.signers[signer], &program, arguments)
-    }
+fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Terminal {
+    let program = strongroom.desk.programs.signer();
+    Terminal::of(&strongroom.signers[signer], &program, arguments)
+}
 
-    /// Runs the backup of a signer and returns the pieces that it shows, one after the other.
-    fn back_up(&self, signer: usize) -> Vec<String> {
-        let word_file = self.strongroom.signers[signer].folder.join("backup.json");
-        let officers = self.strongroom.desk.institution.approvers.iter().take(3);
-        let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
-        let key = self.custody.key.as_str();
-        let word = word_file.to_str().unwrap();
-        let mut arguments = vec!["backup", "--key", key, "--officers", &officers];
-        arguments.extend(["--threshold", "2", "--confirmation", word]);
-        let mut terminal = self.at_terminal(signer, &arguments);
-        terminal.until("Press Enter to continue");
+/// Runs the backup of a signer and returns the pieces that it shows, one after the other.
+fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
+    let word_file = strongroom.signers[signer].folder.join("backup.json");
+    let officers = strongroom.desk.institution.approvers.iter().take(3);
+    let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
+    let word = word_file.to_str().unwrap();
+    let mut arguments = vec!["backup", "--key", key, "--officers", &officers];
+    arguments.extend(["--threshold", "2", "--confirmation", word]);
+    let mut terminal = at_terminal(strongroom, signer, &arguments);
+    terminal.until("Press Enter to continue");
+    terminal.types("");
+    let mut pieces = Vec::new();
+    for number in 1..=3 {
+        let screen = terminal.until("and compared them.");
+        assert!(screen.contains(&format!("Piece {number} of 3")), "{screen:?}");
+        // The piece is shown on the terminal's alternate screen, which is cleared afterwards.
+        assert!(screen.contains("\u{1b}[?1049h"), "{screen:?}");
+        pieces.push(words(&screen));
         terminal.types("");
-        let mut pieces = Vec::new();
-        for number in 1..=3 {
-            let screen = terminal.until("and compared them.");
-            assert!(screen.contains(&format!("Piece {number} of 3")), "{screen:?}");
-            // The piece is shown on the terminal's alternate screen, which is cleared afterwards.
-            assert!(screen.contains("\u{1b}[?1049h"), "{screen:?}");
-            pieces.push(words(&screen));
-            terminal.types("");
-        }
-        terminal.until("2 restore the share");
-        terminal.ends_well();
-        let word: Value = serde_json::from_slice(&std::fs::read(&word_file).unwrap()).unwrap();
-        let path = format!("/keys/{}/backups", self.custody.key);
-        self.strongroom.desk.initiator().post(&path, &word).ok();
-        pieces
     }
+    terminal.until("2 restore the share");
+    terminal.ends_well();
+    let word: Value = serde_json::from_slice(&std::fs::read(&word_file).unwrap()).unwrap();
+    let path = format!("/keys/{key}/backups");
+    strongroom.desk.initiator().post(&path, &word).ok();
+    pieces
+}
 
-    /// Types pieces 3 and 1, after the words of piece 1 with a wrong number. Any two of the three
-    /// pieces are enough.
-    fn restore(&self, signer: usize, pieces: &[String]) {
-        let arguments = ["restore", "--key", self.custody.key.as_str()];
-        let mut terminal = self.at_terminal(signer, &arguments);
+/// Types pieces 3 and 1, after the words of piece 1 with a wrong number. Any two of the three
+/// pieces are enough.
+fn restore(strongroom: &Deployment, key: &str, signer: usize, pieces: &[String]) {
+    let arguments = ["restore", "--key", key];
+    let mut terminal = at_terminal(strongroom, signer, &arguments);
+    terminal.until("Type the piece's number");
+    terminal.types(&format!("2 {}", pieces[0]));
+    terminal.until("piece 2 doesn't belong to this backup");
+    terminal.until("Press Enter to try again.");
+    terminal.types("");
+    for (typed, number) in [3, 1].into_iter().enumerate() {
+        terminal.until(&format!("{typed} of 2 pieces were typed"));
         terminal.until("Type the piece's number");
-        terminal.types(&format!("2 {}", pieces[0]));
-        terminal.until("piece 2 doesn't belong to this backup");
-        terminal.until("Press Enter to try again.");
-        terminal.types("");
-        for (typed, number) in [3, 1].into_iter().enumerate() {
-            terminal.until(&format!("{typed} of 2 pieces were typed"));
-            terminal.until("Type the piece's number");
-            terminal.types(&format!("{number} {}", pieces[number - 1]));
-        }
-        terminal.until("Start the signer");
-        terminal.ends_well();
+        terminal.types(&format!("{number} {}", pieces[number - 1]));
     }
+    terminal.until("Start the signer");
+    terminal.ends_well();
 }
 
 #[test]
 fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
-    let mut house = House::furnished();
-    house.pay();
-    let pieces = house.back_up(0);
-    let lost = house.strongroom.signers[0].id.clone();
+    let (mut strongroom, payment, key) = start();
+    strongroom.withdraw(&payment);
+    let pieces = back_up(&strongroom, &key.id, 0);
+    let lost = strongroom.signers[0].id.clone();
     // The first signer loses its disk, except for the files that the operator sets up again.
-    house.strongroom.signers[0].stop();
-    let share =
-        house.strongroom.signers[0].data.join(format!("share-{}-1.sealed", house.custody.key));
+    strongroom.signers[0].stop();
+    let share = strongroom.signers[0].data.join(format!("share-{}-1.sealed", key.id));
     std::fs::remove_file(&share).unwrap();
-    house.strongroom.signers[0].start();
+    strongroom.signers[0].start();
     // A request must say whose share is lost, and which signer gets it.
     let refused = json!({"restore": true});
-    let path = format!("/keys/{}/changes", house.custody.key);
-    assert_ne!(house.strongroom.desk.initiator().post(&path, &refused).status, 200);
-    let proposal =
-        house.ask(&json!({"dropped": [lost.clone()], "joining": lost.clone(), "restore": true}));
-    house.strongroom.desk.approve(&proposal);
+    let path = format!("/keys/{}/changes", key.id);
+    assert_ne!(strongroom.desk.initiator().post(&path, &refused).status, 200);
+    let proposal = key.propose_change(
+        &json!({"dropped": [lost.clone()], "joining": lost.clone(), "restore": true}),
+    );
+    strongroom.desk.approve(&proposal);
     // The change waits for the operator, while payments continue with the other signers.
-    let path = format!("/keys/{}", house.custody.key);
-    let client = house.strongroom.desk.initiator();
+    let path = format!("/keys/{}", key.id);
+    let client = strongroom.desk.initiator();
     client.wait(&path, TIMEOUT, |key| {
         key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
-    house.strongroom.signers[0].stop();
-    assert!(!house.pay().contains(&lost));
-    house.restore(0, &pieces);
+    strongroom.signers[0].stop();
+    assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&lost));
+    restore(&strongroom, &key.id, 0, &pieces);
 
     // One signer hangs and another loses its state, so the change is repeated. It still includes
     // all holders.
-    house.strongroom.signers[2].signal("STOP");
-    house.strongroom.signers[0].start();
-    house.strongroom.signers[1].kill();
-    house.strongroom.signers[1].start();
-    house.strongroom.signers[2].signal("CONT");
-    let epoch = house.changed();
-    assert!(epoch > 1, "the change came to nothing: {}", house.key());
-    assert!(house.events("key.change-retried") > 0, "who lost its part begins again");
-    assert!(house.holders().contains(&lost));
+    strongroom.signers[2].signal("STOP");
+    strongroom.signers[0].start();
+    strongroom.signers[1].kill();
+    strongroom.signers[1].start();
+    strongroom.signers[2].signal("CONT");
+    let epoch = key.await_change();
+    assert!(epoch > 1, "the change came to nothing: {}", key.details());
+    assert!(key.events("key.change-retried") > 0, "who lost its part begins again");
+    assert!(key.participants().contains(&lost));
     // With another signer away, this one must sign with its new share.
-    house.strongroom.signers[1].kill();
-    assert!(house.pay().contains(&lost));
-    house.strongroom.signers[1].start();
-    let log = house.strongroom.log_file().display().to_string();
-    let stream = format!("key-{}", house.custody.key);
-    let (code, told) = house.strongroom.desk.replay(&["explain", &stream, &log]);
+    strongroom.signers[1].kill();
+    assert!(strongroom.withdraw_and_list_signers(&payment).contains(&lost));
+    strongroom.signers[1].start();
+    let log = strongroom.log_file().display().to_string();
+    let stream = format!("key-{}", key.id);
+    let (code, told) = strongroom.desk.replay(&["explain", &stream, &log]);
     assert_eq!(code, 0, "{told}");
     assert!(told.contains("officers can restore"), "{told}");
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The lost signer's machine is gone. Officers restore its share at another signer, which holds a
 /// share of the key from then on.
 #[test]
 fn a_lost_share_is_restored_at_another_signer() {
-    let mut house = House::furnished();
-    let pieces = house.back_up(0);
-    let lost = house.strongroom.signers[0].id.clone();
-    let heir = (1..house.strongroom.signers.len())
-        .find(|at| !house.holders().contains(&house.strongroom.signers[*at].id))
+    let (mut strongroom, payment, key) = start();
+    let pieces = back_up(&strongroom, &key.id, 0);
+    let lost = strongroom.signers[0].id.clone();
+    let heir = (1..strongroom.signers.len())
+        .find(|at| !key.participants().contains(&strongroom.signers[*at].id))
         .expect("a signer without a share of the key");
-    let joins = house.strongroom.signers[heir].id.clone();
-    house.strongroom.signers[0].stop();
+    let joins = strongroom.signers[heir].id.clone();
+    strongroom.signers[0].stop();
     let proposal =
-        house.ask(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
-    house.strongroom.desk.approve(&proposal);
-    let path = format!("/keys/{}", house.custody.key);
-    house.strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
+        key.propose_change(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
+    strongroom.desk.approve(&proposal);
+    let path = format!("/keys/{}", key.id);
+    strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
         key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
-    house.strongroom.signers[heir].stop();
-    house.restore(heir, &pieces);
-    house.strongroom.signers[heir].start();
-    assert!(house.changed() > 1, "the change came to nothing: {}", house.key());
-    assert!(house.holders().contains(&joins));
+    strongroom.signers[heir].stop();
+    restore(&strongroom, &key.id, heir, &pieces);
+    strongroom.signers[heir].start();
+    assert!(key.await_change() > 1, "the change came to nothing: {}", key.details());
+    assert!(key.participants().contains(&joins));
     // The other signer signs together with one of the old ones. A new machine in place of the lost
     // one is only a witness.
-    house.strongroom.signers[0].start();
-    house.strongroom.signers[1].kill();
-    assert!(house.pay().contains(&joins));
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.signers[0].start();
+    strongroom.signers[1].kill();
+    assert!(strongroom.withdraw_and_list_signers(&payment).contains(&joins));
+    strongroom.audit_and_stop();
 }
 
 #[test]
 fn backup_pieces_are_shown_only_in_a_terminal() {
-    let house = House::furnished();
-    let signer = &house.strongroom.signers[0];
-    let mut command = house.strongroom.desk.programs.signer();
-    command.args(["backup", "--key", &house.custody.key, "--threshold", "2", "--officers"]);
-    let officers = &house.strongroom.desk.institution.approvers;
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let key = strongroom.desk.key(Network::LITECOIN_REGTEST);
+    let signer = &strongroom.signers[0];
+    let mut command = strongroom.desk.programs.signer();
+    command.args(["backup", "--key", &key, "--threshold", "2", "--officers"]);
+    let officers = &strongroom.desk.institution.approvers;
     command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--confirmation");
     command.arg(signer.folder.join("word.json")).arg("--config");
     let output = command.arg(signer.folder.join("signer.toml")).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success() && stderr.contains("add --to-files"), "{stderr}");
     assert!(output.stdout.is_empty());
-    let _ = text(&house.key(), "state");
+    let _ = text(&strongroom.desk.initiator().get(&format!("/keys/{key}")).ok(), "state");
 }

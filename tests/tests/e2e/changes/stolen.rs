@@ -1,7 +1,7 @@
 //! A thief's copies of share files from before a refresh. Any two shares of one epoch give the key,
 //! but an old and a current one don't. A signer with an old file in place of its own doesn't sign.
 
-use super::House;
+use super::{ThresholdKey, start};
 use crate::spine::{Opened, shares};
 use k256::elliptic_curve::{PrimeField as _, sec1::ToEncodedPoint as _};
 use k256::{ProjectivePoint, Scalar};
@@ -9,8 +9,8 @@ use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use strongroom_sandbox::deployment::SignerProcess;
-use strongroom_sandbox::journey::{FINAL, TIMEOUT, text};
+use strongroom_sandbox::deployment::{Deployment, SignerProcess};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// Combines two shares by Shamir's scheme (interpolation at 0) and returns x of the public key.
 fn key_of(shares: [&Opened; 2]) -> Vec<u8> {
@@ -41,29 +41,28 @@ fn opened(signer: &SignerProcess, file: &Path) -> Opened {
 
 #[test]
 fn a_share_file_from_before_a_refresh_is_useless() {
-    let mut house = House::furnished();
-    let key = house.custody.key.clone();
-    let public = hex::decode(text(&house.key(), "public_key")).unwrap()[1..].to_vec();
+    let (mut strongroom, payment, key) = start();
+    let public = hex::decode(text(&key.details(), "public_key")).unwrap()[1..].to_vec();
     let old: Vec<Vec<u8>> = (0..3)
-        .map(|signer| fs::read(path(&house.strongroom.signers[signer], &key, 1)).unwrap())
+        .map(|signer| fs::read(path(&strongroom.signers[signer], &key.id, 1)).unwrap())
         .collect();
     // Before the refresh, the files of two signers give the key.
-    let share = |house: &House, signer: usize, epoch: u64| {
-        let signer = &house.strongroom.signers[signer];
-        opened(signer, &path(signer, &key, epoch))
+    let share = |strongroom: &Deployment, signer: usize, epoch: u64| {
+        let signer = &strongroom.signers[signer];
+        opened(signer, &path(signer, &key.id, epoch))
     };
-    let first = share(&house, 0, 1);
-    assert_eq!(key_of([&first, &share(&house, 1, 1)]), public);
+    let first = share(&strongroom, 0, 1);
+    assert_eq!(key_of([&first, &share(&strongroom, 1, 1)]), public);
 
-    let thief = house.strongroom.signers[0].id.clone();
-    let officer = house.strongroom.desk.client(&house.strongroom.desk.institution.officer);
+    let thief = strongroom.signers[0].id.clone();
+    let officer = strongroom.desk.security_officer();
     let reason = json!({"reason": "its disk was copied"});
     officer.post(&format!("/signers/{thief}/quarantine"), &reason).ok();
-    assert_eq!(house.change(&json!({"dropped": [thief]})), 2);
-    house.pay();
-    old_shares_are_destroyed(&house);
-    let second = share(&house, 1, 2);
-    let third = share(&house, 2, 2);
+    assert_eq!(key.change(&json!({"dropped": [thief]})), 2);
+    strongroom.withdraw(&payment);
+    old_shares_are_destroyed(&strongroom, &key);
+    let second = share(&strongroom, 1, 2);
+    let third = share(&strongroom, 2, 2);
     assert_eq!(key_of([&second, &third]), public, "the shares of now are the key");
     for current in [&second, &third] {
         assert_ne!(key_of([&first, current]), public, "t shares, one of them of before");
@@ -71,43 +70,34 @@ fn a_share_file_from_before_a_refresh_is_useless() {
 
     // Old files are copied back, both to the dropped signer and to a current holder. Neither signs
     // with them.
-    let now = fs::read(path(&house.strongroom.signers[1], &key, 2)).unwrap();
+    let now = fs::read(path(&strongroom.signers[1], &key.id, 2)).unwrap();
     for signer in [0, 1] {
-        house.strongroom.signers[signer].kill();
-        fs::write(path(&house.strongroom.signers[signer], &key, 1), &old[signer]).unwrap();
+        strongroom.signers[signer].kill();
+        fs::write(path(&strongroom.signers[signer], &key.id, 1), &old[signer]).unwrap();
     }
-    fs::write(path(&house.strongroom.signers[1], &key, 2), &old[1]).unwrap();
-    house.strongroom.signers[0].start();
-    house.strongroom.signers[1].start();
-    let (transfer, proposal) = house.strongroom.desk.ask(&house.payment());
-    house.strongroom.desk.approve(&proposal);
-    let story = format!("/transactions/{transfer}");
-    let holder = house.strongroom.signers[1].id.clone();
-    let waiting = house.strongroom.desk.initiator().wait(&story, TIMEOUT, |story| {
-        story["transaction"]["waiting"]
-            .as_str()
-            .is_some_and(|why| why.contains("can't use this signer's key share"))
-    });
+    fs::write(path(&strongroom.signers[1], &key.id, 2), &old[1]).unwrap();
+    strongroom.signers[0].start();
+    strongroom.signers[1].start();
+    let transfer = strongroom.desk.start_withdrawal(&payment);
+    let holder = strongroom.signers[1].id.clone();
+    let waiting = strongroom.desk.waits_for(&transfer, "can't use this signer's key share");
     assert!(text(&waiting["transaction"], "waiting").contains(&holder), "{waiting}");
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
 
     // With its own file the holder signs, and the old file is destroyed.
-    house.strongroom.signers[1].kill();
-    fs::write(path(&house.strongroom.signers[1], &key, 2), now).unwrap();
-    house.strongroom.signers[1].start();
-    house.strongroom.desk.wait_for(&transfer, &["broadcast", "confirmed"]);
-    house.strongroom.networks.mine(house.custody.network, FINAL);
-    house.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    old_shares_are_destroyed(&house);
-    crate::spine::the_audit_agrees(&house.strongroom);
-    house.strongroom.stop();
+    strongroom.signers[1].kill();
+    fs::write(path(&strongroom.signers[1], &key.id, 2), now).unwrap();
+    strongroom.signers[1].start();
+    strongroom.settle(payment.custody.network, &transfer);
+    old_shares_are_destroyed(&strongroom, &key);
+    strongroom.audit_and_stop();
 }
 
 /// Waits until no signer has a share file from before the refresh.
-fn old_shares_are_destroyed(house: &House) {
+fn old_shares_are_destroyed(strongroom: &Deployment, key: &ThresholdKey) {
     let started = Instant::now();
-    let have = || (0..3).map(|signer| house.shares(signer)).collect::<Vec<_>>();
+    let have = || (0..3).map(|signer| key.shares(&strongroom.signers[signer])).collect::<Vec<_>>();
     while have() != [vec![], vec![2], vec![2]] {
         assert!(started.elapsed() < TIMEOUT, "{:?}", have());
         std::thread::sleep(Duration::from_millis(100));

@@ -19,51 +19,40 @@ use strongroom_sandbox::{
     journey::{Payment, TIMEOUT, amounts, text},
     regtest::COIN,
 };
-use tempfile::TempDir;
 
-use crate::{
-    multisig::{self, Cosigner},
-    spine::the_audit_agrees,
-};
+use crate::multisig::{self, Cosigner};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;
 const ETHEREUM: Network = Network::ETHEREUM_DEV;
 
-struct House {
-    strongroom: Deployment,
+/// A set of enrolled air-gapped signers, and the offline signing sessions that their custodians hold.
+struct AirGappedSigners<'a> {
+    desk: &'a Desk,
     machines: Vec<SignerMachine>,
-    root: TempDir,
 }
 
-impl House {
-    /// An institution with these offline signers. They have HSMs or none.
-    fn found(names: &[&str], with_hsm: bool) -> Self {
-        let root = tempfile::tempdir().unwrap();
-        let strongroom = Deployment::start(&root.path().join("house"), Networks::without_bitcoin());
-        let desk = &strongroom.desk;
-        let folder = root.path();
+impl<'a> AirGappedSigners<'a> {
+    /// Creates and enrolls one signer for each name.
+    fn enroll(strongroom: &'a Deployment, names: &[&str], with_hsm: bool) -> Self {
+        let Deployment { desk, root, .. } = strongroom;
         let machines = thread::scope(|scope| {
             let create =
-                |name| scope.spawn(move || SignerMachine::create(desk, folder, name, with_hsm));
+                |name| scope.spawn(move || SignerMachine::create(desk, root, name, with_hsm));
             let created: Vec<_> = names.iter().copied().map(create).collect();
             created.into_iter().map(|machine| machine.join().unwrap()).collect::<Vec<_>>()
         });
         for machine in &machines {
             let enrolment = machine.enrolment();
             let enrol = ["signer", "enrol", enrolment.to_str().unwrap()];
-            let answer = multisig::command(&strongroom, &enrol).unwrap();
+            let answer = desk.run_cli(&enrol).unwrap();
             desk.approve(&text(&answer, "proposal"));
         }
-        Self { strongroom, machines, root }
-    }
-
-    fn desk(&self) -> &Desk {
-        &self.strongroom.desk
+        Self { desk, machines }
     }
 
     /// Returns the signers for which something waits.
     fn due(&self) -> Vec<&SignerMachine> {
-        let alarms = self.desk().initiator().get("/alarms").ok();
+        let alarms = self.desk.initiator().get("/alarms").ok();
         let alarms = alarms.as_array().unwrap().iter();
         let alarms: String =
             alarms.filter(|alarm| alarm["role"] == "key-custodian").map(Value::to_string).collect();
@@ -73,7 +62,7 @@ impl House {
     /// Visits all signers for which something waits. Returns what their custodians read and typed.
     fn visit(&self, decide: Decide<'_>) -> Vec<String> {
         let due = self.due();
-        let desk = self.desk();
+        let desk = self.desk;
         thread::scope(|scope| {
             let visits =
                 due.into_iter().map(|machine| scope.spawn(move || machine.visit(desk, decide)));
@@ -84,7 +73,7 @@ impl House {
 
     /// Visits signers whenever something waits for them, until this holds.
     fn visit_until(&self, holds: impl Fn(&Client) -> bool) {
-        let client = self.desk().initiator();
+        let client = self.desk.initiator();
         let started = Instant::now();
         while !holds(&client) {
             assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alarms").body);
@@ -96,8 +85,7 @@ impl House {
 
     /// Requests a key, and visits its signers until it is in one of these states.
     fn key(&self, request: &Value, states: &[&str]) -> String {
-        let answer = self.desk().initiator().post("/keys", request).ok();
-        self.desk().approve(&text(&answer, "proposal"));
+        let answer = self.desk.post_and_approve("/keys", request);
         let key = text(&answer, "key");
         self.visit_until(|client| is_in(client, &key, states));
         key
@@ -118,20 +106,21 @@ fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
 /// Three of five sign: three offline signers, a connected one, and somebody with a PSBT.
 #[test]
 fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
-    let house = House::found(&["zurich", "oslo", "geneva"], false);
-    let desk = house.desk();
-    let cosigner = Cosigner::new(&desk.programs, house.root.path(), 0);
-    let participants = [house.ids(), vec![&*desk.signers[3]]].concat();
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo", "geneva"], false);
+    let desk = &strongroom.desk;
+    let cosigner = Cosigner::new(&desk.programs, &strongroom.root, 0);
+    let participants = [signers.ids(), vec![&*desk.signers[3]]].concat();
     let cosigners = json!([{ "name": "vault", "key": cosigner.key(&desk.programs) }]);
     let request = json!({ "protocol": "multisig-p2wsh/1", "threshold": 3,
         "participants": participants, "cosigners": cosigners });
-    let key = house.key(&request, &["unproven", "active"]);
-    multisig::prove(&house.strongroom, &key, &cosigner);
-    house.visit_until(|client| is_in(client, &key, &["active"]));
+    let key = signers.key(&request, &["unproven", "active"]);
+    multisig::prove(&strongroom, &key, &cosigner);
+    signers.visit_until(|client| is_in(client, &key, &["active"]));
 
     let (deposit, refilled, _) = amounts(LITECOIN);
     let cold = desk.custody_in(Tier::Cold, key, LITECOIN);
-    house.strongroom.deposit(&cold, deposit);
+    strongroom.deposit(&cold, deposit);
     desk.keep_up(&cold);
     let hot = desk.custody(LITECOIN);
     // The hot wallet sends what is above the first amount to the cold one. With less than the third,
@@ -150,28 +139,28 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
         _ => String::new(),
     };
     let started = Instant::now();
-    while house.due().len() < house.machines.len() {
+    while signers.due().len() < signers.machines.len() {
         assert!(started.elapsed() < TIMEOUT, "the refill doesn't wait for all custodians");
         thread::sleep(Duration::from_millis(100));
     }
-    let read = house.visit(&decide);
+    let read = signers.visit(&decide);
     let visits = desk.initiator().get("/visits").ok();
     assert!(visits.to_string().contains("nobody called us"), "{visits}");
-    let [out, back] = ["out", "back"].map(|name| house.root.path().join(name));
-    multisig::psbt(&house.strongroom, &["export", &refill, out.to_str().unwrap()]).unwrap();
+    let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
+    multisig::psbt(&strongroom, &["export", &refill, out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
-    multisig::sign(&house.strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
+    multisig::sign(&strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
     show_signed(desk, &refill, &back);
-    let settled = house.strongroom.settle(LITECOIN, &refill);
+    let settled = strongroom.settle(LITECOIN, &refill);
     let signed = read.iter().find(|text| text.contains(&format!("\nsign transfer {refill}: done")));
     let state = text(&settled["transaction"], "state");
     let story = format!("{}\nA few blocks later the transfer is {state}.\n", signed.unwrap());
 
     // Now the hot wallet has too much, and returns it without anybody.
-    house.strongroom.deposit(&hot, deposit);
+    strongroom.deposit(&hot, deposit);
     let path = format!("/transactions?wallet={}", hot.wallet);
     desk.initiator().wait(&path, TIMEOUT, |transactions| {
-        house.strongroom.networks.mine(LITECOIN, 1);
+        strongroom.networks.mine(LITECOIN, 1);
         let mut moves = transactions["items"].as_array().unwrap().iter();
         moves.any(|transfer| transfer["maker"].is_null() && transfer["state"] == "confirmed")
     });
@@ -183,66 +172,65 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
         .find(|balance| balance["asset"] == "litecoin-regtest/ltc");
     let [custody, cold] = ["custody", "cold"].map(|part| &books.unwrap()[part]["debits"]);
     assert!(*cold != "0" && cold != custody, "{balances}");
-    the_audit_agrees(&house.strongroom);
+    strongroom.audit();
     recording::check(&story);
 }
 
 #[test]
 fn an_offline_hsm_pays_ether_and_a_token() {
-    let house = House::found(&["zurich"], true);
-    let desk = house.desk();
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);
+    let desk = &strongroom.desk;
     let request = json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1,
-        "participants": house.ids() });
-    let cold = desk.custody_in(Tier::Cold, house.key(&request, &["active"]), ETHEREUM);
+        "participants": signers.ids() });
+    let cold = desk.custody_in(Tier::Cold, signers.key(&request, &["active"]), ETHEREUM);
     let (deposit, amount, fee_cap) = amounts(ETHEREUM);
-    house.strongroom.deposit(&cold, deposit);
+    strongroom.deposit(&cold, deposit);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
-    let contract = house.strongroom.networks.ethereum.deploy(COIN);
+    let contract = strongroom.networks.ethereum.deploy(COIN);
     desk.admit(token, &format!("erc20:{contract}"));
     let in_token = desk.in_token(&cold, token);
-    house.strongroom.deposit_token(&in_token, &contract, 5_000_000);
-    let destination = house.strongroom.outside_address(ETHEREUM);
-    desk.allow(&[(ETHEREUM, destination.clone())]);
+    strongroom.deposit_token(&in_token, &contract, 5_000_000);
+    let destination = strongroom.allowlisted_address(ETHEREUM);
 
     let ether = Payment { custody: cold, destination, amount, fee_cap };
-    let (first, proposal) = desk.ask(&ether);
-    desk.approve(&proposal);
+    let first = desk.start_withdrawal(&ether);
     let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
-    let answer = desk.initiator().post("/transactions", &desk.request_token(&coins, token)).ok();
-    desk.approve(&text(&answer, "proposal"));
+    let answer = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
     let both = [first, text(&answer, "transaction")];
-    house.visit_until(|client| {
-        house.strongroom.networks.mine(ETHEREUM, 1);
+    signers.visit_until(|client| {
+        strongroom.networks.mine(ETHEREUM, 1);
         both.iter().all(|transfer| {
             let story = client.get(&format!("/transactions/{transfer}")).ok();
             story["transaction"]["state"] == "confirmed"
         })
     });
-    let paid = house.strongroom.networks.ethereum.token_balance(&contract, &coins.destination);
+    let paid = strongroom.networks.ethereum.token_balance(&contract, &coins.destination);
     assert_eq!(paid, 2_000_000);
-    the_audit_agrees(&house.strongroom);
+    strongroom.audit();
 }
 
 #[test]
 fn custodians_read_a_call_before_its_allowance() {
-    let house = House::found(&["zurich"], true);
-    let desk = house.desk();
-    let anvil = &house.strongroom.networks.ethereum;
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);
+    let desk = &strongroom.desk;
+    let anvil = &strongroom.networks.ethereum;
     let key =
-        json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1, "participants": house.ids() });
-    let cold = desk.custody_in(Tier::Cold, house.key(&key, &["active"]), ETHEREUM);
+        json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1, "participants": signers.ids() });
+    let cold = desk.custody_in(Tier::Cold, signers.key(&key, &["active"]), ETHEREUM);
     let (deposit, _, fee_cap) = amounts(ETHEREUM);
-    house.strongroom.deposit(&cold, deposit);
+    strongroom.deposit(&cold, deposit);
     desk.keep_up(&cold);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = anvil.deploy(COIN);
     desk.admit(token, &format!("erc20:{contract}"));
     let custody = desk.in_token(&cold, token);
-    house.strongroom.deposit_token(&custody, &contract, 5_000_000);
+    strongroom.deposit_token(&custody, &contract, 5_000_000);
     // This contract accepts every call.
-    let destination = house.strongroom.outside_address(ETHEREUM);
+    let destination = strongroom.outside_address(ETHEREUM);
     anvil.must("anvil_setCode", json!([destination, "0x00"]));
-    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+    let mut policy = desk.policy();
     policy["destinations"].as_array_mut().unwrap().push(json!({
         "label": "pool", "network": ETHEREUM, "address": destination,
         "calls": ["swap(uint256 {amount in usdx}, uint8 {least})"],
@@ -252,14 +240,15 @@ fn custodians_read_a_call_before_its_allowance() {
     let mut request =
         desk.request_token(&Payment { custody, destination, amount: 2_000_000, fee_cap }, token);
     request["call"] = json!({ "function": "swap", "values": { "least": "7" } });
-    desk.approve(&text(&desk.initiator().post("/transactions", &request).ok(), "proposal"));
+    desk.post_and_approve("/transactions", &request);
     let mut visits = Vec::new();
     let started = Instant::now();
     while visits.len() < 3 {
         assert!(started.elapsed() < 2 * TIMEOUT, "{visits:#?}");
         anvil.mine(1);
-        visits
-            .extend(house.visit(&sign).into_iter().filter(|visit| visit.contains("Approved by:")));
+        visits.extend(
+            signers.visit(&sign).into_iter().filter(|visit| visit.contains("Approved by:")),
+        );
         thread::sleep(Duration::from_millis(300));
     }
     let have = |words| visits.iter().map(|visit| visit.contains(words)).collect::<Vec<_>>();

@@ -9,10 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use strongroom_sandbox::deployment::Hang;
-use strongroom_sandbox::journey::TIMEOUT;
+use strongroom_sandbox::deployment::{Deployment, Hang, Networks};
+use strongroom_sandbox::journey::{Payment, TIMEOUT};
 
-use super::pool::{COPY, HsmPool, MAKER, token};
+use super::pool::{COPY, MAKER, pays_by, prepare_pool, token};
 
 /// The token's files that contain keys.
 fn objects(token: &Path) -> Vec<PathBuf> {
@@ -36,8 +36,12 @@ enum Damage {
 }
 
 /// Damages the files of the key in the copy, whose token still answers, and repairs them.
-fn pays_while_key_files_are_damaged(pool: &mut HsmPool, damage: Damage) {
-    let files = objects(&token(&pool.strongroom, COPY));
+fn pays_while_key_files_are_damaged(
+    strongroom: &mut Deployment,
+    payment: &Payment,
+    damage: Damage,
+) {
+    let files = objects(&token(strongroom, COPY));
     let whole: Vec<_> = files.iter().map(|path| (path, fs::read(path).unwrap())).collect();
     assert!(!whole.is_empty());
     for (path, bytes) in &whole {
@@ -49,104 +53,104 @@ fn pays_while_key_files_are_damaged(pool: &mut HsmPool, damage: Damage) {
     if damage == Damage::CutInHalf {
         // SoftHSM reads a changed file only when it is initialised, so the damage needs a restart. The repair below
         // needs none, because a signer that can't find its key initialises SoftHSM again.
-        pool.strongroom.signers[COPY].kill();
-        pool.strongroom.signers[COPY].start();
+        strongroom.signers[COPY].kill();
+        strongroom.signers[COPY].start();
     }
-    pool.pays_by(MAKER);
+    pays_by(strongroom, payment, MAKER);
     for (path, bytes) in &whole {
         fs::write(path, bytes).unwrap();
     }
-    let maker = token(&pool.strongroom, MAKER);
-    let away = pool.strongroom.signers[MAKER].folder.join("away");
+    let maker = token(strongroom, MAKER);
+    let away = strongroom.signers[MAKER].folder.join("away");
     fs::rename(&maker, &away).unwrap();
-    pool.pays_by(COPY);
+    pays_by(strongroom, payment, COPY);
     fs::rename(&away, &maker).unwrap();
 }
 
 #[test]
 fn if_one_member_of_a_pool_fails_the_other_pays() {
-    let mut pool = HsmPool::found();
-    pool.pays_by(MAKER);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = prepare_pool(&mut strongroom);
+    pays_by(&strongroom, &payment, MAKER);
 
     // The server lists the keys that a signer can't use, as long as that lasts.
-    let shows = |pool: &HsmPool, some: bool| {
-        let client = pool.strongroom.desk.initiator();
+    let shows = |strongroom: &Deployment, some: bool| {
+        let client = strongroom.desk.initiator();
         client.wait("/signers", TIMEOUT, |page| {
             let mut signers = page["items"].as_array().unwrap().iter();
-            let maker = pool.strongroom.desk.signers[MAKER].as_str();
+            let maker = strongroom.desk.signers[MAKER].as_str();
             let maker = signers.find(|signer| signer["signer"] == maker).unwrap();
             let unusable = maker["unusable"].as_array().unwrap();
-            let ours = |entry: &Value| entry["key"] == pool.payment.custody.key.as_str();
+            let ours = |entry: &Value| entry["key"] == payment.custody.key.as_str();
             unusable.iter().any(ours) == some
         });
     };
-    shows(&pool, false);
-    let there = token(&pool.strongroom, MAKER);
-    let away = pool.strongroom.signers[MAKER].folder.join("away");
+    shows(&strongroom, false);
+    let there = token(&strongroom, MAKER);
+    let away = strongroom.signers[MAKER].folder.join("away");
     fs::rename(&there, &away).unwrap();
-    pool.pays_by(COPY);
-    shows(&pool, true);
+    pays_by(&strongroom, &payment, COPY);
+    shows(&strongroom, true);
     fs::rename(&away, &there).unwrap();
-    shows(&pool, false);
+    shows(&strongroom, false);
 
     // Each is unplugged in turn. The one that pays was unplugged before, so it must have recovered.
     for (failing, paying) in [(COPY, MAKER), (MAKER, COPY)] {
-        let there = token(&pool.strongroom, failing);
-        let away = pool.strongroom.signers[failing].folder.join("away");
+        let there = token(&strongroom, failing);
+        let away = strongroom.signers[failing].folder.join("away");
         fs::rename(&there, &away).unwrap();
-        pool.pays_by(paying);
+        pays_by(&strongroom, &payment, paying);
         fs::rename(&away, &there).unwrap();
     }
 
     for damage in [Damage::Deleted, Damage::CutInHalf] {
-        pays_while_key_files_are_damaged(&mut pool, damage);
+        pays_while_key_files_are_damaged(&mut strongroom, &payment, damage);
     }
 
     // A call of the token's library doesn't return.
-    let hang = Hang::begin(&token(&pool.strongroom, MAKER));
-    pool.pays_by(COPY);
+    let hang = Hang::begin(&token(&strongroom, MAKER));
+    pays_by(&strongroom, &payment, COPY);
     drop(hang);
 
     // A signer that starts meanwhile is up, and can sign when the calls return.
-    let hang = Hang::begin(&token(&pool.strongroom, MAKER));
-    pool.strongroom.signers[MAKER].kill();
-    pool.strongroom.signers[MAKER].start();
-    pool.pays_by(COPY);
+    let hang = Hang::begin(&token(&strongroom, MAKER));
+    strongroom.signers[MAKER].kill();
+    strongroom.signers[MAKER].start();
+    pays_by(&strongroom, &payment, COPY);
     drop(hang);
-    pool.strongroom.signers[COPY].kill();
-    pool.pays_by(MAKER);
-    pool.strongroom.signers[COPY].start();
+    strongroom.signers[COPY].kill();
+    pays_by(&strongroom, &payment, MAKER);
+    strongroom.signers[COPY].start();
 
     // The process with the token is stopped, continued, and killed.
-    pool.strongroom.signers[COPY].signal("STOP");
-    pool.pays_by(MAKER);
-    pool.strongroom.signers[COPY].signal("CONT");
-    pool.strongroom.signers[MAKER].kill();
-    pool.pays_by(COPY);
-    pool.strongroom.signers[MAKER].start();
-    super::super::spine::the_audit_agrees(&pool.strongroom);
+    strongroom.signers[COPY].signal("STOP");
+    pays_by(&strongroom, &payment, MAKER);
+    strongroom.signers[COPY].signal("CONT");
+    strongroom.signers[MAKER].kill();
+    pays_by(&strongroom, &payment, COPY);
+    strongroom.signers[MAKER].start();
+    strongroom.audit();
 }
 
 #[test]
 fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
-    let pool = HsmPool::found();
-    let desk = &pool.strongroom.desk;
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let payment = prepare_pool(&mut strongroom);
+    let desk = &strongroom.desk;
     let mut transfers = Vec::new();
     let faults = [None, Some(MAKER), None, Some(COPY), Some(MAKER), None];
     for failing in faults {
         let moved = failing.map(|failing| {
-            let there = token(&pool.strongroom, failing);
-            let away = pool.strongroom.signers[failing].folder.join("away");
+            let there = token(&strongroom, failing);
+            let away = strongroom.signers[failing].folder.join("away");
             (there, away)
         });
         // Some payments are in progress when the token is removed, others when it is back.
-        let (first, proposal) = desk.ask(&pool.payment);
-        desk.approve(&proposal);
+        let first = desk.start_withdrawal(&payment);
         if let Some((there, away)) = &moved {
             fs::rename(there, away).unwrap();
         }
-        let (second, proposal) = desk.ask(&pool.payment);
-        desk.approve(&proposal);
+        let second = desk.start_withdrawal(&payment);
         desk.wait_for(&first, &["broadcast", "confirmed"]);
         if let Some((there, away)) = &moved {
             fs::rename(away, there).unwrap();
@@ -154,7 +158,7 @@ fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
         transfers.extend([first, second]);
     }
     for transfer in &transfers {
-        pool.strongroom.settle(super::pool::NETWORK, transfer);
+        strongroom.settle(super::pool::NETWORK, transfer);
     }
-    super::super::spine::the_audit_agrees(&pool.strongroom);
+    strongroom.audit();
 }

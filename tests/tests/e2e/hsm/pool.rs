@@ -5,21 +5,14 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, replicate};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, replicate};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
 /// The signer whose token creates the key, and the one whose token gets a copy.
 pub(super) const MAKER: usize = 3;
 pub(super) const COPY: usize = 2;
-
-pub(super) struct HsmPool {
-    pub(super) strongroom: Deployment,
-    pub(super) payment: Payment,
-    // The folder is removed at the end of the test.
-    _root: tempfile::TempDir,
-}
 
 /// The folder in which SoftHSM keeps a signer's token.
 pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
@@ -55,39 +48,18 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     })
 }
 
-impl HsmPool {
-    pub(super) fn found() -> Self {
-        let root = tempfile::tempdir().unwrap();
-        let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
-        give_twin(&mut strongroom);
-        let destination = strongroom.outside_address(NETWORK);
-        strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-        let key = text(&key(&strongroom, "pkcs11-secp256k1/1"), "key");
-        let client = strongroom.desk.initiator();
-        let asset = NETWORK.native_asset().to_string();
-        let account = text(&client.post("/accounts", &json!({"asset": asset})).ok(), "account");
-        let request = json!({"network": NETWORK.name(), "key": key});
-        let wallet = text(&client.post("/wallets", &request).ok(), "wallet");
-        let path = format!("/wallets/{wallet}/addresses");
-        let address = text(&client.post(&path, &json!({"account": account})).ok(), "address");
-        let custody = Custody { network: NETWORK, key, wallet, account, address };
-        let (deposit, _, fee_cap) = amounts(NETWORK);
-        strongroom.deposit(&custody, deposit);
-        let payment = Payment { custody, destination, amount: deposit / 50, fee_cap };
-        Self { strongroom, payment, _root: root }
-    }
+/// Sets up the pool and a funded wallet, and returns a small withdrawal from it.
+pub(super) fn prepare_pool(strongroom: &mut Deployment) -> Payment {
+    give_twin(strongroom);
+    let destination = strongroom.allowlisted_address(NETWORK);
+    let key = text(&key(strongroom, "pkcs11-secp256k1/1"), "key");
+    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let (deposit, _, _) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposit);
+    custody.withdrawal(&destination, deposit / 50)
+}
 
-    /// Makes a withdrawal and returns the signer.
-    pub(super) fn pay(&self) -> String {
-        let story = self.strongroom.withdraw(&self.payment);
-        let last = story["attempts"].as_array().unwrap().last().unwrap();
-        let signers = last["signers"].as_array().unwrap();
-        assert_eq!(signers.len(), 1, "{story}");
-        signers[0].as_str().unwrap().to_owned()
-    }
-
-    /// Makes a withdrawal that this signer must have signed.
-    pub(super) fn pays_by(&self, signer: usize) {
-        assert_eq!(self.pay(), self.strongroom.desk.signers[signer]);
-    }
+/// Completes a withdrawal, and asserts that this signer alone signed it.
+pub(super) fn pays_by(strongroom: &Deployment, payment: &Payment, signer: usize) {
+    assert_eq!(strongroom.withdraw_and_list_signers(payment), [&*strongroom.signers[signer].id]);
 }

@@ -11,7 +11,7 @@ use std::{
 
 use strongroom_sandbox::deployment::Programs;
 
-use super::{House, NETWORK};
+use super::{NETWORK, OfflineWallet};
 
 pub(crate) struct Cosigner {
     data: PathBuf,
@@ -50,7 +50,7 @@ impl Cosigner {
     /// Types the given text and returns the program's output.
     pub(super) fn sign(
         &self,
-        house: &House,
+        wallet: &OfflineWallet,
         psbt: &Path,
         out: &Path,
         typed: &str,
@@ -58,10 +58,10 @@ impl Cosigner {
         let mut arguments = vec![OsStr::new("sign")];
         arguments.extend(self.key_arguments());
         arguments.extend(NETWORK.map(OsStr::new));
-        arguments.extend([OsStr::new("--descriptor"), house.descriptor.as_os_str()]);
+        arguments.extend([OsStr::new("--descriptor"), wallet.descriptor.as_os_str()]);
         arguments.extend([OsStr::new("--psbt"), psbt.as_os_str()]);
         arguments.extend([OsStr::new("--out"), out.as_os_str()]);
-        offline(&house.programs, arguments, typed)
+        offline(&wallet.programs, arguments, typed)
     }
 
     /// The cosigner's part of a key's proof, as the program prints it.

@@ -7,7 +7,7 @@ mod payments;
 use bitcoin::{Amount as Sats, OutPoint as Spent, Transaction, consensus::encode};
 pub(crate) use cosigner::Cosigner;
 use cosigner::{offline, with_fee};
-pub(crate) use payments::{PsbtFiles, command, prove, psbt, sign};
+pub(crate) use payments::{PsbtFiles, prove, psbt, sign};
 use serde_json::{Value, json};
 use std::fs;
 use strongroom_chains::bitcoin::{
@@ -20,7 +20,7 @@ use strongroom_domain::{
 };
 use strongroom_sandbox::{
     deployment::Programs,
-    regtest::{BitcoinRegtest, Core},
+    regtest::{BitcoinRegtest as _, Core},
 };
 use tempfile::TempDir;
 
@@ -29,26 +29,24 @@ const NETWORK: [&str; 2] = ["--network", "litecoin-regtest"];
 /// The amount of each payment.
 const HALF: &str = "0.50000000 LTC\n";
 
-struct House {
+/// A 2-of-3 wallet that exists only as a descriptor and three cosigners' key files.
+struct OfflineWallet {
     folder: TempDir,
     programs: Programs,
-    node: Core,
     cosigners: Vec<Cosigner>,
     descriptor: std::path::PathBuf,
 }
 
-impl House {
+impl OfflineWallet {
     fn new(shape: &str) -> Self {
         let folder = TempDir::new().unwrap();
         let programs = Programs::built();
         let cosigners: Vec<_> =
             (0..3).map(|number| Cosigner::new(&programs, folder.path(), number)).collect();
-        let node = Core::litecoind();
-        node.mine(101);
         let descriptor = folder.path().join("descriptor");
-        let house = Self { folder, programs, node, cosigners, descriptor };
-        fs::write(&house.descriptor, house.print_descriptor(shape, house.keys(), &[])).unwrap();
-        house
+        let wallet = Self { folder, programs, cosigners, descriptor };
+        fs::write(&wallet.descriptor, wallet.print_descriptor(shape, wallet.keys(), &[])).unwrap();
+        wallet
     }
 
     fn keys(&self) -> Vec<String> {
@@ -102,25 +100,24 @@ impl House {
         }
         offline(&self.programs, arguments, "")
     }
+}
 
-    /// The tests use one wallet of litecoind at a time.
-    fn switch(&self, from: &str, to: &str) {
-        self.node.must("unloadwallet", json!([from]));
-        self.node.must("loadwallet", json!([to]));
-    }
+/// The tests use one wallet of litecoind at a time.
+fn switch(node: &Core, from: &str, to: &str) {
+    node.must("unloadwallet", json!([from]));
+    node.must("loadwallet", json!([to]));
+}
 
-    /// Broadcasts a transaction, and checks that a block includes it and `destination` gets half a
-    /// coin.
-    fn broadcast(&self, raw: &str, destination: &str) {
-        let txid = self.node.must("sendrawtransaction", json!([raw]));
-        let block = self.node.mine(1).pop().unwrap();
-        let transaction = self.node.must("getrawtransaction", json!([txid, true, block]));
-        let outputs = transaction["vout"].as_array().unwrap().iter();
-        let paid =
-            outputs.filter(|output| output["scriptPubKey"]["addresses"] == json!([destination]));
-        let amounts: Vec<_> = paid.map(|output| output["value"].as_f64()).collect();
-        assert_eq!(amounts, [Some(0.5)]);
-    }
+/// Broadcasts a transaction, and checks that a block includes it and `destination` gets half a
+/// coin.
+fn broadcast(node: &Core, raw: &str, destination: &str) {
+    let txid = node.must("sendrawtransaction", json!([raw]));
+    let block = node.mine(1).pop().unwrap();
+    let transaction = node.must("getrawtransaction", json!([txid, true, block]));
+    let outputs = transaction["vout"].as_array().unwrap().iter();
+    let paid = outputs.filter(|output| output["scriptPubKey"]["addresses"] == json!([destination]));
+    let amounts: Vec<_> = paid.map(|output| output["value"].as_f64()).collect();
+    assert_eq!(amounts, [Some(0.5)]);
 }
 
 /// litecoind's own wallet imports the exported descriptor, gives the same addresses, finds the
@@ -128,9 +125,10 @@ impl House {
 /// SQLite, so its wallet has the old format, which also accepts descriptors.
 #[test]
 fn litecoinds_own_wallet_watches_and_spends_a_p2wsh_wallet() {
-    let house = House::new("p2wsh");
-    let branches = house.print_descriptor("p2wsh", house.keys(), &["--branches"]);
-    let node = &house.node;
+    let wallet = OfflineWallet::new("p2wsh");
+    let branches = wallet.print_descriptor("p2wsh", wallet.keys(), &["--branches"]);
+    let node = &Core::litecoind();
+    node.mine(101);
     let elsewhere = node.new_address();
     node.must("unloadwallet", json!(["purse"]));
     // The wallet has no private keys, and is blank.
@@ -150,44 +148,45 @@ fn litecoinds_own_wallet_watches_and_spends_a_p2wsh_wallet() {
     );
     let theirs = |text: &str| node.must("deriveaddresses", json!([text, [0, 1]]));
     let [deposit, change]: [&str; 2] = branches.lines().collect::<Vec<_>>().try_into().unwrap();
-    let address = house.address(0);
-    assert_eq!(theirs(deposit), json!([address, house.address(1)]));
+    let address = wallet.address(0);
+    assert_eq!(theirs(deposit), json!([address, wallet.address(1)]));
     let change = theirs(change)[0].as_str().unwrap().to_owned();
-    house.switch("watch", "purse");
+    switch(node, "watch", "purse");
     node.fund(&address, 100_000_000);
     node.mine(1);
-    house.switch("purse", "watch");
+    switch(node, "purse", "watch");
     assert_eq!(node.must("getbalance", json!([])).as_f64(), Some(1.0));
     let options = json!({ "changeAddress": change, "includeWatching": true });
     let pay = json!([[], [{ elsewhere.as_str(): 0.5 }], 0, options]);
     let proposed = node.must("walletcreatefundedpsbt", pay);
     let psbt = proposed["psbt"].as_str().unwrap();
-    let raw = house.sign(psbt.as_bytes());
-    house.switch("watch", "purse");
-    house.broadcast(&raw, &elsewhere);
+    let raw = wallet.sign(psbt.as_bytes());
+    switch(node, "watch", "purse");
+    broadcast(node, &raw, &elsewhere);
 }
 
 /// The wallet of litecoind 0.21 doesn't know descriptors with tapscripts (Bitcoin Core does since
 /// 24.0), but its consensus rules do: the same keys can spend from such an address.
 #[test]
 fn a_node_accepts_a_tapscript_signed_by_two_of_three_keys() {
-    let house = House::new("p2tr");
-    let node = &house.node;
+    let wallet = OfflineWallet::new("p2tr");
+    let node = &Core::litecoind();
+    node.mine(101);
     let elsewhere = node.new_address();
-    let address = house.address(0);
+    let address = wallet.address(0);
     assert!(address.starts_with("rltc1p"), "{address}");
     let txid = node.fund(&address, 100_000_000);
     node.mine(1);
-    let psbt = propose(&house, &txid, &elsewhere);
-    let raw = house.sign(psbt.as_slice());
-    house.broadcast(&raw, &elsewhere);
+    let psbt = propose(&wallet, node, &txid, &elsewhere);
+    let raw = wallet.sign(psbt.as_slice());
+    broadcast(node, &raw, &elsewhere);
 }
 
 /// Sends half a coin elsewhere, from a UTXO of one coin.
-fn propose(house: &House, txid: &str, elsewhere: &str) -> Bytes {
-    let raw = house.node.must("gettransaction", json!([txid]))["hex"].as_str().unwrap().to_owned();
+fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> Bytes {
+    let raw = node.must("gettransaction", json!([txid]))["hex"].as_str().unwrap().to_owned();
     let whole = Bytes(hex::decode(raw).unwrap());
-    let text = fs::read_to_string(&house.descriptor).unwrap();
+    let text = fs::read_to_string(&wallet.descriptor).unwrap();
     let descriptor = Descriptor::import(&text).unwrap();
     let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
     let funding: Transaction = encode::deserialize(whole.as_slice()).unwrap();

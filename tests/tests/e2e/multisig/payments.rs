@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Stdio,
 };
 use strongroom_domain::Network;
 use strongroom_sandbox::{
@@ -25,13 +24,13 @@ const TWO: &str = "2.00000000 LTC\n";
 
 /// Creates a proven key of these signers (by index) and cosigners, with this threshold.
 fn key(
-    house: &Deployment,
+    strongroom: &Deployment,
     shape: &str,
     threshold: usize,
     signers: &[usize],
     cosigners: &[(&str, &Cosigner)],
 ) -> String {
-    let desk = &house.desk;
+    let desk = &strongroom.desk;
     let client = desk.initiator();
     let holders: Vec<_> = signers.iter().map(|at| desk.signers[*at].as_str()).collect();
     let named: Vec<Value> = cosigners
@@ -49,195 +48,157 @@ fn key(
         key["state"] == "unproven" || key["state"] == "active"
     });
     for (_, cosigner) in cosigners {
-        prove(house, &key, cosigner);
+        prove(strongroom, &key, cosigner);
     }
     client.wait(&path, TIMEOUT, |key| key["state"] == "active");
     key
 }
 
 /// Carries the statement to the cosigner's machine and the proof back.
-pub(crate) fn prove(house: &Deployment, key: &str, cosigner: &Cosigner) {
-    let client = house.desk.initiator();
+pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
+    let client = strongroom.desk.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
     let folder = TempDir::new().unwrap();
     let statement = folder.path().join("statement");
     fs::write(&statement, text(&proof, "statement")).unwrap();
-    let shown = cosigner.prove(&house.desk.programs, &statement);
+    let shown = cosigner.prove(&strongroom.desk.programs, &statement);
     let part: Value = serde_json::from_str(&shown).unwrap();
     client.post(&format!("/keys/{key}/proof"), &part).ok();
 }
 
-fn custody(house: &Deployment, key: String) -> Custody {
-    let client = house.desk.initiator();
-    let asset = NETWORK.native_asset().to_string();
-    let account = text(&client.post("/accounts", &json!({ "asset": asset })).ok(), "account");
-    let request = json!({ "network": NETWORK.name(), "key": key });
-    let wallet = text(&client.post("/wallets", &request).ok(), "wallet");
-    let path = format!("/wallets/{wallet}/addresses");
-    let address = text(&client.post(&path, &json!({ "account": account })).ok(), "address");
-    Custody { network: NETWORK, key, wallet, account, address }
-}
-
-fn payment(house: &Deployment, custody: &Custody, amount: u128) -> Payment {
-    let (_, _, fee_cap) = amounts(NETWORK);
-    let destination = house.outside_address(NETWORK);
-    house.desk.allow(&[(NETWORK, destination.clone())]);
-    Payment { custody: custody.clone(), destination, amount, fee_cap }
-}
-
-fn verified(house: &Deployment) {
-    let log = house.log_file().display().to_string();
-    let (code, report) = house.desk.replay(&["verify", &log]);
-    assert_eq!(code, 0, "{report}");
+fn payment(strongroom: &Deployment, custody: &Custody, amount: u128) -> Payment {
+    custody.withdrawal(&strongroom.allowlisted_address(NETWORK), amount)
 }
 
 /// Runs `strongroom psbt …` as the initiator.
-pub(crate) fn psbt(house: &Deployment, arguments: &[&str]) -> Result<Value, String> {
-    command(house, &[&["psbt"], arguments].concat())
+pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value, String> {
+    strongroom.desk.run_cli(&[&["psbt"], arguments].concat())
 }
 
-pub(crate) fn command(house: &Deployment, arguments: &[&str]) -> Result<Value, String> {
-    let mut command = house.desk.programs.cli();
-    command.args(arguments);
-    command.arg("--config").arg(house.desk.institution.initiator.config(&house.desk.url));
-    let done = command.stdin(Stdio::null()).output().unwrap();
-    if done.status.success() {
-        Ok(serde_json::from_slice(&done.stdout).unwrap())
-    } else {
-        Err(String::from_utf8_lossy(&done.stderr).into_owned())
-    }
-}
-
-fn count(house: &Deployment, transfer: &str, kind: &str) -> usize {
-    let story = house.desk.initiator().get(&format!("/transactions/{transfer}")).ok();
+fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
+    let story = strongroom.desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     kinds(&story).filter(|recorded| *recorded == kind).count()
 }
 
 /// One key is in an HSM, two are in files. Any two can sign, and the third isn't asked.
 #[test]
 fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
-    let folder = TempDir::new().unwrap();
-    let mut house = Deployment::start(folder.path(), Networks::start());
-    let key = key(&house, "p2wsh", 2, &[0, 1, 3], &[]);
-    let custody = custody(&house, key);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let key = key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]);
+    let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, amount, _) = amounts(NETWORK);
-    house.deposit(&custody, deposit);
-    let first = payment(&house, &custody, amount);
-    let (transfer, proposal) = house.desk.ask(&first);
-    house.desk.approve(&proposal);
+    strongroom.deposit(&custody, deposit);
+    let first = payment(&strongroom, &custody, amount);
+    let transfer = strongroom.desk.start_withdrawal(&first);
     // The server continues from the log, wherever the payment was.
-    house.server.kill();
-    house.server.start();
-    house.settle(NETWORK, &transfer);
-    assert_eq!(count(&house, &transfer, "transfer.partially-signed"), 2);
+    strongroom.server.kill();
+    strongroom.server.start();
+    strongroom.settle(NETWORK, &transfer);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
     // The change pays the next withdrawal, without one of the possible signers.
-    house.signers[0].kill();
-    let second = house.withdraw(&payment(&house, &custody, amount));
+    strongroom.signers[0].kill();
+    let second = strongroom.withdraw(&payment(&strongroom, &custody, amount));
     let transfer = text(&second["transaction"], "transaction");
-    assert_eq!(count(&house, &transfer, "transfer.partially-signed"), 2);
-    verified(&house);
-    house.stop();
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
+    strongroom.verify_log();
+    strongroom.stop();
 }
 
 /// Creates a funded 2-of-3 wallet of one signer and two offline cosigners, `zurich` and `oslo`.
 /// Returns the first cosigner.
-fn with_two_cosigners(folder: &Path) -> (Deployment, Custody, Cosigner) {
-    let house = Deployment::start(&folder.join("house"), Networks::start());
-    let programs = house.desk.programs.clone();
-    let [zurich, oslo] = [0, 1].map(|n| Cosigner::new(&programs, folder, n));
-    let key = key(&house, "p2tr", 2, &[0], &[("zurich", &zurich), ("oslo", &oslo)]);
-    let custody = custody(&house, key);
+fn with_two_cosigners() -> (Deployment, Custody, Cosigner) {
+    let strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let programs = strongroom.desk.programs.clone();
+    let [zurich, oslo] = [0, 1].map(|n| Cosigner::new(&programs, &strongroom.root, n));
+    let key = key(&strongroom, "p2tr", 2, &[0], &[("zurich", &zurich), ("oslo", &oslo)]);
+    let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
-    house.deposit(&custody, deposit);
-    (house, custody, zurich)
+    strongroom.deposit(&custody, deposit);
+    (strongroom, custody, zurich)
 }
 
 /// One signer and two offline cosigners: without one of them no payment is signed.
 #[test]
 fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
-    let folder = TempDir::new().unwrap();
-    let (mut house, custody, zurich) = with_two_cosigners(folder.path());
+    let (mut strongroom, custody, zurich) = with_two_cosigners();
     let (_, amount, _) = amounts(NETWORK);
-    let (transfer, proposal) = house.desk.ask(&payment(&house, &custody, amount));
-    let early = psbt(&house, &["export", &transfer]).unwrap_err();
+    let (transfer, proposal) = strongroom.desk.ask(&payment(&strongroom, &custody, amount));
+    let early = psbt(&strongroom, &["export", &transfer]).unwrap_err();
     assert!(early.contains("transfer-state"), "{early}");
-    house.desk.approve(&proposal);
+    strongroom.desk.approve(&proposal);
     let path = format!("/transactions/{transfer}");
-    let client = house.desk.initiator();
-    let story = client.wait(&path, TIMEOUT, |story| {
-        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("oslo, zurich"))
-    });
+    let story = strongroom.desk.waits_for(&transfer, "oslo, zurich");
     let signed = |story: &Value| {
         let cosigners = story["cosigners"].as_array().unwrap().iter();
         cosigners.filter(|cosigner| cosigner["signed"] == true).count()
     };
     assert_eq!(signed(&story), 1, "{story}");
-    house.server.kill();
-    house.server.start();
-    let out = folder.path().join("out");
-    let back = folder.path().join("back");
-    psbt(&house, &["export", &transfer, out.to_str().unwrap()]).unwrap();
-    let nothing = psbt(&house, &["import", &transfer, out.to_str().unwrap()]).unwrap_err();
+    strongroom.server.kill();
+    strongroom.server.start();
+    let out = strongroom.root.join("out");
+    let back = strongroom.root.join("back");
+    psbt(&strongroom, &["export", &transfer, out.to_str().unwrap()]).unwrap();
+    let nothing = psbt(&strongroom, &["import", &transfer, out.to_str().unwrap()]).unwrap_err();
     assert!(nothing.contains("nothing new"), "{nothing}");
-    let shown = sign(&house, &custody, &zurich, &PsbtFiles { unsigned: &out, signed: &back }, TWO);
-    named_in_log(&house, &transfer, &shown);
+    let shown =
+        sign(&strongroom, &custody, &zurich, &PsbtFiles { unsigned: &out, signed: &back }, TWO);
+    named_in_log(&strongroom, &transfer, &shown);
     // If the answer was lost, repeating the request returns the same one, also when the payment is
     // final.
     // The server derives a key from the idempotency key for each signature, which must also work
     // for the longest one.
     let brought = json!({ "psbt": STANDARD.encode(fs::read(&back).unwrap()) });
     let once = "k".repeat(255);
-    let again = house.desk.initiator();
+    let again = strongroom.desk.initiator();
     let bring = || again.post_as(&format!("{path}/psbt"), &brought, &once).ok();
     let imported = bring();
     assert_eq!(imported["places"].as_array().map(Vec::len), Some(1), "{imported}");
-    house.settle(NETWORK, &transfer);
+    strongroom.settle(NETWORK, &transfer);
     assert_eq!(bring(), imported);
-    assert_eq!(count(&house, &transfer, "transfer.partially-signed"), 2);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 2);
     // The signatures of one payment can't be used for another.
-    let (next, proposal) = house.desk.ask(&payment(&house, &custody, amount / 4));
-    house.desk.approve(&proposal);
-    client.wait(&format!("/transactions/{next}"), TIMEOUT, |story| {
-        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("1 of 2 cosigners"))
-    });
-    let foreign = psbt(&house, &["import", &next, back.to_str().unwrap()]).unwrap_err();
+    let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
+    strongroom.desk.waits_for(&next, "1 of 2 cosigners");
+    let foreign = psbt(&strongroom, &["import", &next, back.to_str().unwrap()]).unwrap_err();
     assert!(foreign.contains("another transaction"), "{foreign}");
-    verified(&house);
-    house.stop();
+    strongroom.verify_log();
+    strongroom.stop();
 }
 
 /// An HSM, two signers with files and seven offline cosigners. Seven of these ten sign, one after
 /// the other.
 #[test]
 fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
-    let folder = TempDir::new().unwrap();
-    let mut house = Deployment::start(&folder.path().join("house"), Networks::start());
-    let programs = house.desk.programs.clone();
-    let machines: Vec<_> = (0..7).map(|n| Cosigner::new(&programs, folder.path(), n)).collect();
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let programs = strongroom.desk.programs.clone();
+    let machines: Vec<_> = (0..7).map(|n| Cosigner::new(&programs, &strongroom.root, n)).collect();
     let towns = ["bern", "cork", "graz", "kyiv", "lima", "oslo", "rome"];
     let named: Vec<_> = towns.into_iter().zip(&machines).collect();
-    let key = key(&house, "p2wsh", 7, &[0, 1, 3], &named);
-    let custody = custody(&house, key);
+    let key = key(&strongroom, "p2wsh", 7, &[0, 1, 3], &named);
+    let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, amount, _) = amounts(NETWORK);
-    house.deposit(&custody, deposit);
-    let (transfer, proposal) = house.desk.ask(&payment(&house, &custody, amount));
-    house.desk.approve(&proposal);
-    house.desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |story| {
-        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("3 of 7 cosigners"))
-    });
-    let mut psbt_file = folder.path().join("out");
-    psbt(&house, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
+    strongroom.deposit(&custody, deposit);
+    let transfer = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount));
+    strongroom.desk.waits_for(&transfer, "3 of 7 cosigners");
+    let mut psbt_file = strongroom.root.join("out");
+    psbt(&strongroom, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
     for (number, machine) in machines.iter().take(4).enumerate() {
-        let signed = folder.path().join(format!("signed-{number}"));
-        sign(&house, &custody, machine, &PsbtFiles { unsigned: &psbt_file, signed: &signed }, TWO);
+        let signed = strongroom.root.join(format!("signed-{number}"));
+        sign(
+            &strongroom,
+            &custody,
+            machine,
+            &PsbtFiles { unsigned: &psbt_file, signed: &signed },
+            TWO,
+        );
         psbt_file = signed;
     }
-    let imported = psbt(&house, &["import", &transfer, psbt_file.to_str().unwrap()]).unwrap();
+    let imported = psbt(&strongroom, &["import", &transfer, psbt_file.to_str().unwrap()]).unwrap();
     assert_eq!(imported["places"].as_array().map(Vec::len), Some(4), "{imported}");
-    house.settle(NETWORK, &transfer);
-    assert_eq!(count(&house, &transfer, "transfer.partially-signed"), 7);
-    verified(&house);
-    house.stop();
+    strongroom.settle(NETWORK, &transfer);
+    assert_eq!(count(&strongroom, &transfer, "transfer.partially-signed"), 7);
+    strongroom.verify_log();
+    strongroom.stop();
 }
 
 /// Cosigners complete a payment with other tools and broadcast it themselves: before they return
@@ -245,70 +206,71 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
 /// isn't broadcast.
 #[test]
 fn a_payment_that_cosigners_broadcast_themselves_is_found() {
-    let folder = TempDir::new().unwrap();
-    let (mut house, custody, zurich) = with_two_cosigners(folder.path());
+    let (mut strongroom, custody, zurich) = with_two_cosigners();
     let amount = amounts(NETWORK).1 / 4;
-    let bench =
-        Bench { house: &house, custody: &custody, cosigner: &zurich, folder: folder.path() };
-    let node = &house.networks.litecoin;
+    let session = CosignerSession { strongroom: &strongroom, custody: &custody, cosigner: &zurich };
+    let node = &strongroom.networks.litecoin;
 
-    let first = bench.completed("first", amount);
+    let first = session.completed("first", amount);
     node.must("sendrawtransaction", json!([first.raw]));
-    house.settle(NETWORK, &first.transfer);
-    assert_eq!(count(&house, &first.transfer, "transfer.partially-signed"), 1, "none came back");
+    strongroom.settle(NETWORK, &first.transfer);
+    assert_eq!(
+        count(&strongroom, &first.transfer, "transfer.partially-signed"),
+        1,
+        "none came back"
+    );
 
-    let second = bench.completed("second", amount);
-    abandon(&house, &second.transfer);
+    let second = session.completed("second", amount);
+    abandon(&strongroom, &second.transfer);
     node.must("sendrawtransaction", json!([second.raw]));
-    house.desk.initiator().wait(&format!("/transactions/{}", second.transfer), TIMEOUT, |story| {
+    strongroom.desk.await_transfer(&second.transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.attempt-found")
     });
-    house.networks.mine(NETWORK, FINAL);
-    house.desk.wait_for(&second.transfer, &["confirmed"]);
+    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.desk.wait_for(&second.transfer, &["confirmed"]);
 
-    let third = bench.completed("third", amount);
-    abandon(&house, &third.transfer);
-    bench.cancel("cancelled", &third.transfer);
+    let third = session.completed("third", amount);
+    abandon(&strongroom, &third.transfer);
+    session.cancel("cancelled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
-    house.networks.mine(NETWORK, FINAL);
-    house.desk.wait_for(&third.transfer, &["confirmed"]);
+    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.desk.wait_for(&third.transfer, &["confirmed"]);
 
-    let fourth = bench.completed("fourth", amount);
-    abandon(&house, &fourth.transfer);
-    bench.cancel("gone", &fourth.transfer);
-    house.networks.mine(NETWORK, SETTLED);
-    house.desk.wait_for(&fourth.transfer, &["abandoned"]);
+    let fourth = session.completed("fourth", amount);
+    abandon(&strongroom, &fourth.transfer);
+    session.cancel("gone", &fourth.transfer);
+    strongroom.networks.mine(NETWORK, SETTLED);
+    strongroom.desk.wait_for(&fourth.transfer, &["abandoned"]);
 
-    let log = house.log_file().display().to_string();
-    let genesis = &house.desk.institution.genesis;
-    let (code, told) = house.desk.replay(&["explain", &third.transfer, &log, "--genesis", genesis]);
+    let log = strongroom.log_file().display().to_string();
+    let genesis = &strongroom.desk.institution.genesis;
+    let (code, told) =
+        strongroom.desk.replay(&["explain", &third.transfer, &log, "--genesis", genesis]);
     assert_eq!(code, 0, "{told}");
     assert!(told.contains("The blockchain has attempt 1 as transaction"), "{told}");
-    verified(&house);
-    house.stop();
+    strongroom.verify_log();
+    strongroom.stop();
 }
 
 /// From P2WSH to P2TR, with keys in an HSM and in files. The server is killed at each step of a
 /// sweep.
 #[test]
 fn a_multisig_wallet_moves_to_its_successor_despite_kills() {
-    let folder = TempDir::new().unwrap();
-    let mut house = Deployment::start(folder.path(), Networks::start());
-    let old = custody(&house, key(&house, "p2wsh", 2, &[0, 1, 3], &[]));
-    let new = key(&house, "p2tr", 2, &[0, 1, 2], &[]);
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let old = strongroom.desk.custody_with(key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]), NETWORK);
+    let new = key(&strongroom, "p2tr", 2, &[0, 1, 2], &[]);
     let request = json!({ "network": NETWORK.name(), "key": new });
-    let wallet = text(&house.desk.initiator().post("/wallets", &request).ok(), "wallet");
-    crate::rotation::rotate_to(&mut house, &old, &wallet, &new);
-    verified(&house);
-    house.stop();
+    let wallet = text(&strongroom.desk.initiator().post("/wallets", &request).ok(), "wallet");
+    crate::rotation::rotate_to(&mut strongroom, &old, &wallet, &new);
+    strongroom.verify_log();
+    strongroom.stop();
 }
 
-/// The deployment and machine with which a cosigner completes payments.
-struct Bench<'a> {
-    house: &'a Deployment,
+/// An offline cosigner who completes withdrawals without returning the PSBT to the server.
+struct CosignerSession<'a> {
+    strongroom: &'a Deployment,
     custody: &'a Custody,
     cosigner: &'a Cosigner,
-    folder: &'a Path,
 }
 
 /// A payment that cosigners have completed, but not broadcast or returned.
@@ -317,25 +279,23 @@ struct Completed {
     raw: String,
 }
 
-impl Bench<'_> {
+impl CosignerSession<'_> {
     fn files(&self, name: &str) -> (PathBuf, PathBuf) {
-        (self.folder.join(format!("{name}-out")), self.folder.join(format!("{name}-back")))
+        (
+            self.strongroom.root.join(format!("{name}-out")),
+            self.strongroom.root.join(format!("{name}-back")),
+        )
     }
 
     /// A signer signs its part, and the cosigner signs and combines the transaction.
     fn completed(&self, name: &str, amount: u128) -> Completed {
-        let Self { house, custody, cosigner, .. } = *self;
-        let (transfer, proposal) = house.desk.ask(&payment(house, custody, amount));
-        house.desk.approve(&proposal);
-        house.desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |story| {
-            story["transaction"]["waiting"]
-                .as_str()
-                .is_some_and(|why| why.contains("1 of 2 cosigners"))
-        });
+        let Self { strongroom, custody, cosigner } = *self;
+        let transfer = strongroom.desk.start_withdrawal(&payment(strongroom, custody, amount));
+        strongroom.desk.waits_for(&transfer, "1 of 2 cosigners");
         let (out, back) = self.files(name);
-        psbt(house, &["export", &transfer, out.to_str().unwrap()]).unwrap();
+        psbt(strongroom, &["export", &transfer, out.to_str().unwrap()]).unwrap();
         sign(
-            house,
+            strongroom,
             custody,
             cosigner,
             &PsbtFiles { unsigned: &out, signed: &back },
@@ -345,34 +305,30 @@ impl Bench<'_> {
         let network = ["combine", "--network", NETWORK.name(), "--descriptor"];
         let files = [descriptor.to_str().unwrap(), "--psbt", back.to_str().unwrap()];
         let arguments = [network.as_slice(), &files].concat();
-        let raw = offline(&house.desk.programs, arguments, "").unwrap().trim().to_owned();
+        let raw = offline(&strongroom.desk.programs, arguments, "").unwrap().trim().to_owned();
         Completed { transfer, raw }
     }
 
     /// A signer and the cosigner sign the cancellation, and the node gets it.
     fn cancel(&self, name: &str, transfer: &str) {
         let (out, back) = self.files(name);
-        psbt(self.house, &["export", transfer, out.to_str().unwrap()]).unwrap();
+        psbt(self.strongroom, &["export", transfer, out.to_str().unwrap()]).unwrap();
         sign(
-            self.house,
+            self.strongroom,
             self.custody,
             self.cosigner,
             &PsbtFiles { unsigned: &out, signed: &back },
             "\n",
         );
-        psbt(self.house, &["import", transfer, back.to_str().unwrap()]).unwrap();
-        self.house.desk.wait_for(transfer, &["broadcast"]);
+        psbt(self.strongroom, &["import", transfer, back.to_str().unwrap()]).unwrap();
+        self.strongroom.desk.wait_for(transfer, &["broadcast"]);
     }
 }
 
 /// Approves abandoning the transfer, and waits until its cancellation can be signed.
-fn abandon(house: &Deployment, transfer: &str) {
-    let client = house.desk.initiator();
-    let path = format!("/transactions/{transfer}");
-    let request = json!({ "remedy": { "abandon": {} } });
-    let answer = client.post(&format!("{path}/remedies"), &request).ok();
-    house.desk.approve(&text(&answer, "proposal"));
-    client.wait(&path, TIMEOUT, |story| {
+fn abandon(strongroom: &Deployment, transfer: &str) {
+    strongroom.desk.cancel_stuck(transfer);
+    strongroom.desk.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return-authorised")
             && story["transaction"]["waiting"]
                 .as_str()
@@ -385,10 +341,10 @@ fn kinds(story: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// Checks that the log's copy has the transaction that the cosigner's machine showed.
-fn named_in_log(house: &Deployment, transfer: &str, shown: &str) {
-    let log = house.log_file().display().to_string();
-    let genesis = &house.desk.institution.genesis;
-    let (code, told) = house.desk.replay(&["explain", transfer, &log, "--genesis", genesis]);
+fn named_in_log(strongroom: &Deployment, transfer: &str, shown: &str) {
+    let log = strongroom.log_file().display().to_string();
+    let genesis = &strongroom.desk.institution.genesis;
+    let (code, told) = strongroom.desk.replay(&["explain", transfer, &log, "--genesis", genesis]);
     assert_eq!(code, 0, "{told}");
     let line = shown.lines().find_map(|line| line.trim().strip_prefix("Transaction "));
     let id = line.unwrap().split(' ').next().unwrap();
@@ -404,7 +360,7 @@ pub(crate) struct PsbtFiles<'a> {
 /// The cosigner reads the payment, confirms amount and fee, and signs. `leaves` is the amount that leaves the wallet.
 /// The program refuses it alone, and its refusal shows the fee that must be typed, too.
 pub(crate) fn sign(
-    house: &Deployment,
+    strongroom: &Deployment,
     custody: &Custody,
     cosigner: &Cosigner,
     files: &PsbtFiles<'_>,
@@ -412,7 +368,8 @@ pub(crate) fn sign(
 ) -> String {
     let PsbtFiles { unsigned, signed } = *files;
     let descriptor = unsigned.with_extension("descriptor");
-    let told = house.desk.initiator().get(&format!("/wallets/{}/descriptor", custody.wallet)).ok();
+    let told =
+        strongroom.desk.initiator().get(&format!("/wallets/{}/descriptor", custody.wallet)).ok();
     fs::write(&descriptor, text(&told, "descriptor")).unwrap();
     let mut arguments = vec!["sign".to_owned()];
     arguments.extend(cosigner.key_arguments().map(|part| part.to_str().unwrap().to_owned()));
@@ -420,6 +377,6 @@ pub(crate) fn sign(
     for (name, path) in [("--descriptor", &*descriptor), ("--psbt", unsigned), ("--out", signed)] {
         arguments.extend([name.to_owned(), path.display().to_string()]);
     }
-    let refused = offline(&house.desk.programs, &arguments, leaves).unwrap_err();
-    offline(&house.desk.programs, &arguments, &with_fee(&refused, leaves)).unwrap()
+    let refused = offline(&strongroom.desk.programs, &arguments, leaves).unwrap_err();
+    offline(&strongroom.desk.programs, &arguments, &with_fee(&refused, leaves)).unwrap()
 }

@@ -15,7 +15,6 @@ use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
 use super::{AlarmReceiver, await_signature, enrol_observer, wait_until};
-use crate::spine::the_audit_agrees;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The observer has nothing left to look up once it has only asked for the newest block so many times in a row.
@@ -111,8 +110,7 @@ struct ObservedWallet {
 
 #[test]
 fn the_observer_notices_what_the_log_lacks() {
-    let root = tempfile::tempdir().unwrap();
-    let mut wallet = ObservedWallet::open(root.path());
+    let mut wallet = ObservedWallet::open();
     wallet.count_requests();
     wallet.check_the_withdrawal_again();
     wallet.a_hidden_deposit_is_read_again();
@@ -121,20 +119,18 @@ fn the_observer_notices_what_the_log_lacks() {
     wallet.strongroom.observer().move_into_compliance_server();
     wallet.a_surplus_is_credited_once_observed();
     wallet.a_false_confirmation_raises_an_alarm();
-    the_audit_agrees(&wallet.strongroom);
-    wallet.strongroom.stop();
+    wallet.strongroom.audit_and_stop();
 }
 
 impl ObservedWallet {
-    fn open(root: &Path) -> Self {
-        let mut strongroom = Deployment::start(root, Networks::without_bitcoin());
+    fn open() -> Self {
+        let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
         let server_node = strongroom.restart_server(|stopped| {
             let config = stopped.server.folder.join("strongroom.toml");
             NodeProxy::insert(&stopped.networks.ethereum, &config)
         });
         let custody = strongroom.desk.custody(NETWORK);
-        let destination = strongroom.outside_address(NETWORK);
-        strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+        let destination = strongroom.allowlisted_address(NETWORK);
         let alarms = enrol_observer(&mut strongroom);
         let config = strongroom.observer().config();
         let observer_node = NodeProxy::insert(&strongroom.networks.ethereum, &config);
@@ -147,10 +143,7 @@ impl ObservedWallet {
     }
 
     fn await_available(&self, amount: u128) {
-        let path = format!("/accounts/{}", self.custody.account);
-        self.strongroom.desk.initiator().wait(&path, TIMEOUT, |account| {
-            account["account"]["available"] == amount.to_string().as_str()
-        });
+        self.strongroom.desk.await_available(&self.custody.account, amount);
     }
 
     /// Makes the observer compare balances now, and not in an hour.
@@ -238,8 +231,7 @@ impl ObservedWallet {
         let destination = self.destination.clone();
         let payment =
             Payment { custody: self.custody.clone(), destination, amount: amount / 10, fee_cap };
-        let (transfer, proposal) = desk.ask(&payment);
-        desk.approve(&proposal);
+        let transfer = desk.start_withdrawal(&payment);
         desk.wait_for(&transfer, &["broadcast"]);
         self.strongroom.restart_server(|stopped| {
             StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
@@ -261,7 +253,7 @@ impl ObservedWallet {
         self.strongroom.networks.ethereum.pay_from_contract(&self.custody.address, surplus);
         self.strongroom.networks.mine(NETWORK, FINAL);
         self.strongroom.reconcile();
-        let officer = self.strongroom.desk.client(&self.strongroom.desk.institution.officer);
+        let officer = self.strongroom.desk.security_officer();
         let page = officer.wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
         let difference = text(&page["items"][0], "difference");
 

@@ -18,7 +18,6 @@ use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 
 use super::stolen_log::StolenLog;
 use super::{AlarmReceiver, await_signature, enrol_observer};
-use crate::spine::the_audit_agrees;
 
 /// The confirmations after which a cancellation counts. They are few, because both programs read each block.
 const SETTLED_AFTER: u32 = 8;
@@ -52,8 +51,7 @@ fn the_observer_signs_only_what_is_true_on_starknet() {
 }
 
 fn run_scenario(nodes: Networks, networks: &[Network]) {
-    let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), nodes);
+    let mut strongroom = Deployment::temporary(nodes);
     let rows: Vec<_> =
         networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
     let models = inflate_wallets(&mut strongroom, &rows);
@@ -73,8 +71,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
     measure_deposits(&strongroom, &rows);
     only_true_reserves_are_proven(&mut strongroom, &rows, &models);
     invented_deposits_still_wait(&strongroom, &rows, &invented);
-    the_audit_agrees(&strongroom);
-    strongroom.stop();
+    strongroom.audit_and_stop();
 }
 
 /// The two wallets of a network. Each list has a client's account in coins, and on Ethereum one in a token after it.
@@ -169,7 +166,7 @@ impl Depositor {
     ) {
         let desk = &strongroom.desk;
         let path = format!("/deposits?account={}&state={state}", self.custody.account);
-        desk.client(&desk.institution.auditor).wait(&path, TIMEOUT, is_done);
+        desk.auditor().wait(&path, TIMEOUT, is_done);
     }
 }
 
@@ -214,7 +211,7 @@ fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Depo
 
 /// Lets cancellations count after few blocks. From its next start on, the server also notices soon that one has expired.
 fn settle_sooner(strongroom: &Deployment, networks: &[Network]) {
-    let mut policy = strongroom.desk.initiator().get("/policy").ok()["policy"].take();
+    let mut policy = strongroom.desk.policy();
     for network in networks {
         policy["settled_after"][network.name()] = json!(SETTLED_AFTER);
     }
@@ -323,12 +320,9 @@ impl AbandonedPayment {
         println!("{}: a payment is approved and abandoned", payment.custody.network);
         let desk = &strongroom.desk;
         let balance = desk.available(&payment.custody.account);
-        let (transfer, proposal) = desk.ask(&payment);
-        desk.approve(&proposal);
+        let transfer = desk.start_withdrawal(&payment);
         desk.wait_for(&transfer, &["signing"]);
-        let remedy = json!({ "remedy": { "abandon": {} } });
-        let answer = desk.initiator().post(&format!("/transactions/{transfer}/remedies"), &remedy);
-        desk.approve(&text(&answer.ok(), "proposal"));
+        desk.cancel_stuck(&transfer);
         Self { transfer, payment, balance }
     }
 
@@ -420,7 +414,7 @@ fn only_true_reserves_are_proven(
     rows: &[NetworkRow],
     models: &[DepositSeen],
 ) {
-    let officer = strongroom.desk.client(&strongroom.desk.institution.officer);
+    let officer = strongroom.desk.security_officer();
     let proposal = officer.post("/proposals", &json!({ "subject": { "prove-reserves": {} } })).ok();
     strongroom.desk.approve(&text(&proposal, "proposal"));
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["state"] == "committed");

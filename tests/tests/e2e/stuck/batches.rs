@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Desk, Networks, fee_paid};
+use strongroom_sandbox::journey::{FINAL, Payment, SETTLED, amounts, text};
 
-use super::{Desk, fee};
+use super::start;
 
 /// Long enough for a test's approvals, which are all given at the same time.
 const GATHERING_MS: u64 = 15_000;
@@ -14,36 +14,29 @@ const FEE_CAP: u128 = 60_000;
 /// One litecoin.
 const DEPOSIT: u128 = 100_000_000;
 
-fn with_batches(root: &std::path::Path, networks: Networks, network: Network) -> Desk {
-    let mut desk = Desk::found(root, networks, network, 0);
+fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
+    let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 0);
     for _ in 0..3 {
-        desk.strongroom.deposit(&desk.custody, DEPOSIT);
+        strongroom.deposit(&payments[0].custody, DEPOSIT);
     }
-    desk.strongroom.batch(network, GATHERING_MS);
-    desk
+    strongroom.batch(network, GATHERING_MS);
+    (strongroom, payments)
 }
 
-/// Requests payments to these destinations. Returns them, and their proposals.
-fn ask_for(desk: &Desk, destinations: &[String], fee_cap: u128) -> (Vec<String>, Vec<String>) {
-    let people = &desk.strongroom.desk;
-    let amount = amounts(desk.custody.network).1 / 10;
-    let ask = |destination: &String| {
-        let custody = desk.custody.clone();
-        people.ask(&Payment { custody, destination: destination.clone(), amount, fee_cap })
-    };
-    destinations.iter().map(ask).unzip()
+/// Requests these withdrawals, and returns the IDs of their transfers and proposals.
+fn ask_for(desk: &Desk, payments: &[Payment], fee_cap: u128) -> (Vec<String>, Vec<String>) {
+    payments.iter().map(|payment| desk.ask(&payment.with_max_fee(fee_cap))).unzip()
 }
 
 /// Approves payments, and returns the batch that all of them join.
 fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> String {
-    let people = &desk.strongroom.desk;
     std::thread::scope(|scope| {
         for proposal in proposals {
-            scope.spawn(|| people.approve(proposal));
+            scope.spawn(|| desk.approve(proposal));
         }
     });
     let batch_of = |transfer: &String| {
-        let story = desk.story(transfer, |story| !story["transaction"]["batch"].is_null());
+        let story = desk.await_transfer(transfer, |story| !story["transaction"]["batch"].is_null());
         text(&story["transaction"], "batch")
     };
     let batch = batch_of(&transfers[0]);
@@ -51,9 +44,9 @@ fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> 
     batch
 }
 
-/// Returns approved payments to these destinations, and their batch.
-fn pay_together(desk: &Desk, destinations: &[String], fee_cap: u128) -> (Vec<String>, String) {
-    let (transfers, proposals) = ask_for(desk, destinations, fee_cap);
+/// Requests and approves these withdrawals, and returns the IDs of their transfers and their batch.
+fn pay_together(desk: &Desk, payments: &[Payment], fee_cap: u128) -> (Vec<String>, String) {
+    let (transfers, proposals) = ask_for(desk, payments, fee_cap);
     let batch = approve_together(desk, &transfers, &proposals);
     (transfers, batch)
 }
@@ -63,38 +56,37 @@ fn ended(strongroom: &Deployment, transfers: &[String], state: &str) -> Vec<Valu
 }
 
 fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
-    let root = tempfile::tempdir().unwrap();
-    let mut desk = Desk::found(root.path(), networks, network, 2);
+    let (mut strongroom, payments) = start(networks, network, 2);
     let (deposit, withdrawal, fee_cap) = amounts(network);
     let amount = withdrawal / 10;
     // Without the setting, a payment has a transaction of its own.
-    let single = desk.pay(fee_cap);
-    let single = desk.strongroom.settle(network, &single);
+    let single = strongroom.desk.start_withdrawal(&payments[0]);
+    let single = strongroom.settle(network, &single);
     assert!(single["transaction"]["batch"].is_null());
 
-    desk.strongroom.batch(network, GATHERING_MS);
+    strongroom.batch(network, GATHERING_MS);
     // Some of them have the same address and amount.
-    let destinations: Vec<_> = desk.destinations.iter().cycle().take(10).cloned().collect();
-    let (transfers, batch) = pay_together(&desk, &destinations, fee_cap);
-    let together = desk.strongroom.settle(network, &batch);
+    let ten: Vec<_> = payments[1..].iter().cycle().take(10).cloned().collect();
+    let (transfers, batch) = pay_together(&strongroom.desk, &ten, fee_cap);
+    let together = strongroom.settle(network, &batch);
     let txid = text(&together["transaction"], "txid");
-    assert!(desk.strongroom.node_knows(network, &txid));
-    let stories = ended(&desk.strongroom, &transfers, "confirmed");
+    assert!(strongroom.node_knows(network, &txid));
+    let stories = ended(&strongroom, &transfers, "confirmed");
     for story in &stories {
         assert_eq!(text(&story["transaction"], "txid"), txid);
         assert_eq!(text(&story["transaction"], "paid"), amount.to_string());
-        assert!(fee(story).abs_diff(fee(&together) / 10) <= 1, "{story}");
+        assert!(fee_paid(story).abs_diff(fee_paid(&together) / 10) <= 1, "{story}");
     }
-    assert_eq!(stories.iter().map(fee).sum::<u128>(), fee(&together));
-    let alone = 10 * fee(&single);
-    println!("{network}: ten payees cost {} together, and {alone} alone", fee(&together));
-    assert!(2 * fee(&together) < alone);
+    assert_eq!(stories.iter().map(fee_paid).sum::<u128>(), fee_paid(&together));
+    let alone = 10 * fee_paid(&single);
+    println!("{network}: ten payees cost {} together, and {alone} alone", fee_paid(&together));
+    assert!(2 * fee_paid(&together) < alone);
 
-    let left = 2 * deposit - 11 * amount - fee(&single) - fee(&together);
-    assert_eq!(desk.strongroom.desk.available(&desk.custody.account), left);
-    drop(desk.strongroom.receipt(&transfers[3], "transfer.confirmed"));
-    desk.strongroom.agrees_with_its_chain(network);
-    desk.audit();
+    let left = 2 * deposit - 11 * amount - fee_paid(&single) - fee_paid(&together);
+    assert_eq!(strongroom.desk.available(&payments[0].custody.account), left);
+    drop(strongroom.receipt(&transfers[3], "transfer.confirmed"));
+    strongroom.agrees_with_its_chain(network);
+    strongroom.audit();
 }
 
 #[test]
@@ -115,79 +107,74 @@ fn ten_payees_share_a_transaction_on_cardano() {
 
 #[test]
 fn a_quorum_cancels_a_batch_for_all_members() {
-    let root = tempfile::tempdir().unwrap();
-    let desk = with_batches(root.path(), Networks::without_bitcoin(), Network::LITECOIN_REGTEST);
-    let before = desk.strongroom.desk.available(&desk.custody.account);
-    let (transfers, batch) = pay_together(&desk, &desk.destinations, FEE_CAP);
-    desk.attempt(&batch, 1, "broadcast_at");
-    desk.abandon(&batch);
-    let cancellation = desk.attempt(&transfers[0], 2, "broadcast_at");
+    let network = Network::LITECOIN_REGTEST;
+    let (strongroom, payments) = with_batches(network);
+    let before = strongroom.desk.available(&payments[0].custody.account);
+    let (transfers, batch) = pay_together(&strongroom.desk, &payments, FEE_CAP);
+    strongroom.desk.await_attempt(&batch, 1, "broadcast_at");
+    strongroom.desk.cancel_stuck(&batch);
+    let cancellation = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_eq!(cancellation["purpose"], "cancellation");
-    desk.mine_until_settled();
-    let fees: u128 = ended(&desk.strongroom, &transfers, "abandoned").iter().map(fee).sum();
-    assert_eq!(fees, fee(&desk.strongroom.desk.wait_for(&batch, &["abandoned"])));
-    assert_eq!(desk.strongroom.desk.available(&desk.custody.account), before - fees);
+    strongroom.networks.mine(network, SETTLED);
+    let fees: u128 = ended(&strongroom, &transfers, "abandoned").iter().map(fee_paid).sum();
+    assert_eq!(fees, fee_paid(&strongroom.desk.wait_for(&batch, &["abandoned"])));
+    assert_eq!(strongroom.desk.available(&payments[0].custody.account), before - fees);
 
     // The next batch spends the cancellation's output.
-    let (transfers, batch) = pay_together(&desk, &desk.destinations, FEE_CAP);
-    desk.strongroom.settle(desk.custody.network, &batch);
-    ended(&desk.strongroom, &transfers, "confirmed");
-    desk.audit();
+    let (transfers, batch) = pay_together(&strongroom.desk, &payments, FEE_CAP);
+    strongroom.settle(network, &batch);
+    ended(&strongroom, &transfers, "confirmed");
+    strongroom.audit();
 }
 
 #[test]
 fn a_cheap_batch_is_replaced_once_a_cap_is_raised() {
-    let root = tempfile::tempdir().unwrap();
-    let desk = with_batches(root.path(), Networks::without_bitcoin(), Network::LITECOIN_REGTEST);
+    let network = Network::LITECOIN_REGTEST;
+    let (strongroom, payments) = with_batches(network);
     // Each cap pays for 120 virtual bytes at the estimate. Two payments with change have more than twice as many if
     // they need three inputs, so the batch begins below the estimate.
     let cheap = 1_200;
-    let ask = |destination: &String| {
-        let custody = desk.custody.clone();
-        let amount = DEPOSIT * 5 / 4;
-        let payment = Payment { custody, destination: destination.clone(), amount, fee_cap: cheap };
-        desk.strongroom.desk.ask(&payment)
-    };
-    let (transfers, proposals): (Vec<_>, Vec<_>) = desk.destinations[..2].iter().map(ask).unzip();
-    approve_together(&desk, &transfers, &proposals);
-    let first = desk.attempt(&transfers[0], 1, "broadcast_at");
-    desk.raise(&transfers[1], FEE_CAP);
-    let second = desk.attempt(&transfers[0], 2, "broadcast_at");
+    let payments = payments.map(|payment| payment.with_amount(DEPOSIT * 5 / 4));
+    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..2], cheap);
+    approve_together(&strongroom.desk, &transfers, &proposals);
+    let first = strongroom.desk.await_attempt(&transfers[0], 1, "broadcast_at");
+    strongroom.desk.raise_max_fee(&transfers[1], FEE_CAP);
+    let second = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_ne!(first["txid"], second["txid"]);
-    desk.mine();
-    let stories = ended(&desk.strongroom, &transfers, "confirmed");
+    strongroom.networks.mine(network, FINAL);
+    let stories = ended(&strongroom, &transfers, "confirmed");
     assert!(stories.iter().all(|story| story["transaction"]["txid"] == second["txid"]));
-    assert_eq!(fee(&stories[0]), cheap);
-    assert!(fee(&stories[1]) > cheap);
-    desk.audit();
+    assert_eq!(fee_paid(&stories[0]), cheap);
+    assert!(fee_paid(&stories[1]) > cheap);
+    strongroom.audit();
 }
 
 #[test]
 fn a_frozen_member_waits_alone_and_the_others_are_paid() {
-    let root = tempfile::tempdir().unwrap();
     let network = Network::LITECOIN_REGTEST;
-    let mut desk = Desk::found(root.path(), Networks::without_bitcoin(), network, 3);
+    let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 3);
     // The batch must be formed before the server notices that its signers don't respond.
-    desk.strongroom.batch(network, GATHERING_MS / 5);
-    let (transfers, proposals) = ask_for(&desk, &desk.destinations[..3], FEE_CAP);
-    desk.signers("STOP");
-    let batch = approve_together(&desk, &transfers, &proposals);
-    let people = &desk.strongroom.desk;
-    let scope = json!({ "destination": { "network": network, "address": desk.destinations[0] } });
-    let officer = people.client(&people.institution.officer);
+    strongroom.batch(network, GATHERING_MS / 5);
+    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..3], FEE_CAP);
+    strongroom.signal_signers("STOP");
+    let batch = approve_together(&strongroom.desk, &transfers, &proposals);
+    let people = &strongroom.desk;
+    let address = &payments[0].destination;
+    let scope = json!({ "destination": { "network": network, "address": address } });
+    let officer = people.security_officer();
     let frozen = officer.post("/freezes", &json!({ "scope": scope, "reason": "a report" })).ok();
     let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [text(&frozen, "freeze")] } } });
-    desk.strongroom.server.kill();
-    desk.signers("CONT");
-    desk.strongroom.server.start();
-    desk.strongroom.desk.wait_for(&batch, &["failed"]);
+    strongroom.server.kill();
+    strongroom.signal_signers("CONT");
+    strongroom.server.start();
+    strongroom.desk.wait_for(&batch, &["failed"]);
     for transfer in &transfers[1..] {
-        assert!(desk.strongroom.settle(network, transfer)["transaction"]["batch"].is_null());
+        assert!(strongroom.settle(network, transfer)["transaction"]["batch"].is_null());
     }
-    desk.waits_for(&transfers[0], "frozen");
-    let people = &desk.strongroom.desk;
-    let release = people.client(&people.institution.officer).post("/proposals", &unfreeze).ok();
+    strongroom.desk.waits_for(&transfers[0], "frozen");
+    let people = &strongroom.desk;
+    let release = people.security_officer().post("/proposals", &unfreeze).ok();
     people.approve(&text(&release, "proposal"));
-    desk.strongroom.settle(network, &transfers[0]);
-    desk.audit();
+    strongroom.settle(network, &transfers[0]);
+    strongroom.audit();
 }

@@ -3,10 +3,10 @@
 //! could, so signers sign the next only when all before it have expired by their own clock.
 
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::Networks;
-use strongroom_sandbox::journey::{amounts, text};
+use strongroom_sandbox::deployment::{Networks, fee_paid};
+use strongroom_sandbox::journey::{FINAL, SETTLED, text};
 
-use super::{Desk, fee};
+use super::start;
 
 /// Longer than a transaction is valid, in seconds.
 const EXPIRED_ON_TRON: u32 = 3_700;
@@ -16,89 +16,81 @@ const EXPIRED_ON_CARDANO: u32 = 3 * 3_600;
 /// sign the next without waiting.
 #[test]
 fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
-    let root = tempfile::tempdir().unwrap();
     let network = Network::TRON_NILE;
-    let mut desk = Desk::found(root.path(), Networks::with_tron(), network, 1);
-    let (_, amount, cap) = amounts(network);
-    // The first payment goes to the last destination, the second to the one before.
-    let destinations = desk.destinations.clone();
-    let received =
-        |desk: &Desk, at: usize| desk.strongroom.networks.tron().balance(&destinations[at]);
-    let expire = |desk: &Desk| {
-        desk.strongroom.networks.tron().halt(EXPIRED_ON_TRON);
-        desk.mine();
+    let (strongroom, payments) = start(Networks::with_tron(), network, 1);
+    let desk = &strongroom.desk;
+    let received = |at: usize| strongroom.networks.tron().balance(&payments[at].destination);
+    let expire = || {
+        strongroom.networks.tron().halt(EXPIRED_ON_TRON);
+        strongroom.networks.mine(network, FINAL);
     };
 
-    desk.strongroom.networks.tron().hold(true);
-    let transfer = desk.pay(cap);
-    desk.attempt(&transfer, 1, "broadcast_at");
-    expire(&desk);
-    desk.attempt(&transfer, 2, "broadcast_at");
-    desk.strongroom.networks.tron().hold(false);
-    desk.mine();
-    desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(received(&desk, 3), amount / 10, "paid once");
+    strongroom.networks.tron().hold(true);
+    let transfer = desk.start_withdrawal(&payments[0]);
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+    expire();
+    desk.await_attempt(&transfer, 2, "broadcast_at");
+    strongroom.networks.tron().hold(false);
+    strongroom.networks.mine(network, FINAL);
+    desk.wait_for(&transfer, &["confirmed"]);
+    assert_eq!(received(0), payments[0].amount, "paid once");
 
-    let before = desk.strongroom.desk.available(&desk.custody.account);
-    desk.strongroom.networks.tron().hold(true);
-    let transfer = desk.pay(cap);
-    desk.attempt(&transfer, 1, "broadcast_at");
-    desk.abandon(&transfer);
+    let before = desk.available(&payments[0].custody.account);
+    strongroom.networks.tron().hold(true);
+    let transfer = desk.start_withdrawal(&payments[1]);
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+    desk.cancel_stuck(&transfer);
     desk.waits_for(&transfer, "no final block is later");
-    expire(&desk);
-    desk.strongroom.desk.wait_for(&transfer, &["failed"]);
-    desk.strongroom.networks.tron().hold(false);
-    desk.mine();
-    assert_eq!(desk.strongroom.desk.available(&desk.custody.account), before, "it cost nothing");
-    assert_eq!(received(&desk, 2), 0);
-    desk.audit();
+    expire();
+    desk.wait_for(&transfer, &["failed"]);
+    strongroom.networks.tron().hold(false);
+    strongroom.networks.mine(network, FINAL);
+    assert_eq!(desk.available(&payments[0].custody.account), before, "it cost nothing");
+    assert_eq!(received(1), 0);
+    strongroom.audit();
 }
 
 #[test]
 fn a_cancelled_cardano_payment_spends_its_utxos() {
-    let root = tempfile::tempdir().unwrap();
     let network = Network::CARDANO_PREPROD;
-    let mut desk = Desk::found(root.path(), Networks::with_cardano(), network, 2);
-    let (_, amount, cap) = amounts(network);
-    // The first payment goes to the last destination, the second to the one before.
-    let destinations = desk.destinations.clone();
-    let received = |desk: &Desk, at: usize| {
-        desk.strongroom.networks.cardano().balance(&destinations[at], "lovelace")
-    };
+    let (strongroom, payments) = start(Networks::with_cardano(), network, 2);
+    let desk = &strongroom.desk;
+    let received =
+        |at: usize| strongroom.networks.cardano().balance(&payments[at].destination, "lovelace");
 
     // Blocks are full until it has expired.
-    desk.strongroom.networks.cardano().hold(true);
-    let transfer = desk.pay(cap);
-    let first = desk.attempt(&transfer, 1, "broadcast_at");
-    let node = desk.strongroom.networks.cardano();
+    strongroom.networks.cardano().hold(true);
+    let transfer = desk.start_withdrawal(&payments[0]);
+    let first = desk.await_attempt(&transfer, 1, "broadcast_at");
+    let node = strongroom.networks.cardano();
     node.set_fee(60);
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let second = desk.attempt(&transfer, 2, "broadcast_at");
+    let second = desk.await_attempt(&transfer, 2, "broadcast_at");
     let costs = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
     assert!(costs(&second) > costs(&first));
-    desk.mine();
-    let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(fee(&story), costs(&second));
-    assert_eq!(received(&desk, 3), amount / 10, "paid once");
+    strongroom.networks.mine(network, FINAL);
+    let story = desk.wait_for(&transfer, &["confirmed"]);
+    assert_eq!(fee_paid(&story), costs(&second));
+    assert_eq!(received(0), payments[0].amount, "paid once");
 
     // While the payment waits, nodes don't take its cancellation.
-    let before = desk.strongroom.desk.available(&desk.custody.account);
-    desk.strongroom.networks.cardano().hold(true);
-    let transfer = desk.pay(cap);
-    desk.attempt(&transfer, 1, "broadcast_at");
-    desk.abandon(&transfer);
-    let refused = desk.attempt(&transfer, 2, "signed_at");
+    let before = desk.available(&payments[0].custody.account);
+    strongroom.networks.cardano().hold(true);
+    let transfer = desk.start_withdrawal(&payments[1]);
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+    desk.cancel_stuck(&transfer);
+    let refused = desk.await_attempt(&transfer, 2, "signed_at");
     assert_eq!(refused["purpose"], "cancellation");
-    let node = desk.strongroom.networks.cardano();
+    let node = strongroom.networks.cardano();
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let cancelled = desk.attempt(&transfer, 3, "broadcast_at");
+    let cancelled = desk.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(cancelled["purpose"], "cancellation");
-    desk.mine_until_settled();
-    let story = desk.strongroom.desk.wait_for(&transfer, &["abandoned"]);
-    let left = desk.strongroom.desk.available(&desk.custody.account);
-    assert_eq!(left, before - fee(&story));
-    assert_eq!(received(&desk, 2), 0);
-    desk.audit();
+    strongroom.networks.mine(network, SETTLED);
+    let story = desk.wait_for(&transfer, &["abandoned"]);
+    let left = desk.available(&payments[0].custody.account);
+    assert_eq!(left, before - fee_paid(&story));
+    assert_eq!(received(1), 0);
+    strongroom.audit();
 }

@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::Networks;
-use strongroom_sandbox::journey::{amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::journey::{FINAL, Payment, SETTLED, amounts, text};
 
-use super::{Desk, fee};
+use super::start;
 
 /// The price of gas at first, in fri. Transactions offer twice as much.
 const PRICE: u64 = 1_000_000_000;
@@ -15,56 +15,53 @@ const PRICE: u64 = 1_000_000_000;
 const CHEAP: u128 = 130_000_000_000_000_000;
 
 /// Makes a payment. The price of gas rises before signers can sign it.
-fn pay_while_prices_rise(desk: &mut Desk, fee_cap: u128) -> String {
-    desk.signers("STOP");
-    let transfer = desk.pay(fee_cap);
-    desk.attempt(&transfer, 1, "authorised_at");
-    desk.strongroom.networks.starknet().set_price(3 * PRICE);
-    desk.signers("CONT");
+fn pay_while_prices_rise(strongroom: &Deployment, payment: &Payment) -> String {
+    strongroom.signal_signers("STOP");
+    let transfer = strongroom.desk.start_withdrawal(payment);
+    strongroom.desk.await_attempt(&transfer, 1, "authorised_at");
+    strongroom.networks.starknet().set_price(3 * PRICE);
+    strongroom.signal_signers("CONT");
     transfer
 }
 
 #[test]
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
 fn a_starknet_payment_is_made_again_with_a_higher_fee() {
-    let root = tempfile::tempdir().unwrap();
     let network = Network::STARKNET_DEV;
-    let mut desk = Desk::found(root.path(), Networks::with_starknet(), network, 1);
-    let (_, amount, cap) = amounts(network);
-    desk.change_policy(|policy| {
-        policy["cancellation_fees"] = json!({ network.name(): cap.to_string() });
-    });
-    // The first payment goes to the last destination, the second to the one before.
-    let destinations = desk.destinations.clone();
-    let received =
-        |desk: &Desk, at: usize| desk.strongroom.networks.starknet().balance(&destinations[at]);
+    let (strongroom, payments) = start(Networks::with_starknet(), network, 1);
+    let desk = &strongroom.desk;
+    let (_, _, cap) = amounts(network);
+    let mut policy = desk.policy();
+    policy["cancellation_fees"] = json!({ network.name(): cap.to_string() });
+    desk.enact(policy);
+    let received = |at: usize| strongroom.networks.starknet().balance(&payments[at].destination);
 
-    let transfer = pay_while_prices_rise(&mut desk, cap);
-    let second = desk.attempt(&transfer, 2, "broadcast_at");
-    desk.mine();
-    let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    let transfer = pay_while_prices_rise(&strongroom, &payments[0]);
+    let second = desk.await_attempt(&transfer, 2, "broadcast_at");
+    strongroom.networks.mine(network, FINAL);
+    let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
-    assert!(fee(&story) <= text(&second, "fee").parse().unwrap());
-    assert_eq!(received(&desk, 3), amount / 10, "paid once");
+    assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
+    assert_eq!(received(0), payments[0].amount, "paid once");
 
     // The approved fee isn't enough any more.
-    desk.strongroom.networks.starknet().set_price(PRICE);
-    let transfer = pay_while_prices_rise(&mut desk, CHEAP);
-    desk.alarms("above the cap");
-    desk.abandon(&transfer);
-    desk.story(&transfer, |story| {
+    strongroom.networks.starknet().set_price(PRICE);
+    let transfer = pay_while_prices_rise(&strongroom, &payments[1].with_max_fee(CHEAP));
+    desk.await_alert("above the cap");
+    desk.cancel_stuck(&transfer);
+    desk.await_transfer(&transfer, |story| {
         let is_cancelled = |attempt: &Value| {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
         story["attempts"].as_array().unwrap().iter().any(is_cancelled)
     });
-    desk.mine_until_settled();
-    desk.strongroom.desk.wait_for(&transfer, &["abandoned"]);
-    assert_eq!(received(&desk, 2), 0);
+    strongroom.networks.mine(network, SETTLED);
+    desk.wait_for(&transfer, &["abandoned"]);
+    assert_eq!(received(1), 0);
 
-    let transfer = desk.pay(cap);
-    desk.attempt(&transfer, 1, "broadcast_at");
-    desk.mine();
-    desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    desk.audit();
+    let transfer = desk.start_withdrawal(&payments[2]);
+    desk.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.networks.mine(network, FINAL);
+    desk.wait_for(&transfer, &["confirmed"]);
+    strongroom.audit();
 }

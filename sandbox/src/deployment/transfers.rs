@@ -1,0 +1,139 @@
+//! Funded wallets, and the steps that drive a withdrawal from its request to its final state.
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+
+use super::{Deployment, Desk};
+use crate::journey::{Custody, Payment, TIMEOUT, amounts, text};
+
+impl Custody {
+    /// Returns a withdrawal from this account, with the network's default max fee.
+    pub fn withdrawal(&self, destination: &str, amount: u128) -> Payment {
+        let (_, _, fee_cap) = amounts(self.network);
+        Payment { custody: self.clone(), destination: destination.to_owned(), amount, fee_cap }
+    }
+}
+
+impl Payment {
+    /// Returns a copy with another amount, in base units.
+    #[must_use]
+    pub fn with_amount(&self, amount: u128) -> Self {
+        Self { amount, ..self.clone() }
+    }
+
+    /// Returns a copy with a fraction of the amount, so that one deposit covers many withdrawals.
+    #[must_use]
+    pub fn divided_by(&self, divisor: u128) -> Self {
+        self.with_amount(self.amount / divisor)
+    }
+
+    /// Returns a copy with another max fee, in base units.
+    #[must_use]
+    pub fn with_max_fee(&self, fee_cap: u128) -> Self {
+        Self { fee_cap, ..self.clone() }
+    }
+}
+
+impl Deployment {
+    /// Adds a new external address to the allowlist, and returns it.
+    pub fn allowlisted_address(&self, network: Network) -> String {
+        self.allowlisted_addresses(network, 1).remove(0)
+    }
+
+    /// Adds new external addresses to the allowlist in a single policy change, and returns them.
+    pub fn allowlisted_addresses(&self, network: Network, count: usize) -> Vec<String> {
+        let entries: Vec<_> =
+            (0..count).map(|_| (network, self.outside_address(network))).collect();
+        self.desk.allow(&entries);
+        entries.into_iter().map(|(_, address)| address).collect()
+    }
+
+    /// Creates a hot wallet with one account, and credits it with this many deposits of the default size
+    /// (see [`amounts`]). On a UTXO network, each deposit is a separate UTXO.
+    pub fn funded_wallet(&self, network: Network, deposits: usize) -> Custody {
+        let custody = self.desk.custody(network);
+        for _ in 0..deposits {
+            self.deposit(&custody, amounts(network).0);
+        }
+        custody
+    }
+
+    /// Returns a withdrawal of the default amount from a new [funded wallet](Self::funded_wallet) to a new
+    /// allowlisted address. It hasn't been requested yet, and the caller may request it repeatedly.
+    pub fn prepare_withdrawal(&self, network: Network, deposits: usize) -> Payment {
+        let [withdrawal] = self.prepare_withdrawals(network, deposits);
+        withdrawal
+    }
+
+    /// Like [`Self::prepare_withdrawal`], for `N` withdrawals from one account to distinct addresses.
+    pub fn prepare_withdrawals<const N: usize>(
+        &self,
+        network: Network,
+        deposits: usize,
+    ) -> [Payment; N] {
+        let destinations = self.allowlisted_addresses(network, N);
+        let custody = self.funded_wallet(network, deposits);
+        std::array::from_fn(|index| custody.withdrawal(&destinations[index], amounts(network).1))
+    }
+
+    /// Completes a withdrawal, and returns the IDs of the signers that signed it.
+    pub fn withdraw_and_list_signers(&self, withdrawal: &Payment) -> Vec<String> {
+        let details = self.withdraw(withdrawal);
+        let mut attempts = details["attempts"].as_array().expect("a list").iter();
+        let signed =
+            attempts.rfind(|attempt| attempt["raw"].is_string()).expect("a signed attempt");
+        serde_json::from_value(signed["signers"].clone()).expect("signer IDs")
+    }
+}
+
+impl Desk {
+    /// Requests and approves a withdrawal without waiting for it to be signed. Returns the transfer's ID.
+    pub fn start_withdrawal(&self, withdrawal: &Payment) -> String {
+        self.start_transfer(&self.request(withdrawal))
+    }
+
+    /// Like [`Self::start_withdrawal`], for any body of `POST /transactions`.
+    pub fn start_transfer(&self, request: &Value) -> String {
+        text(&self.post_and_approve("/transactions", request), "transaction")
+    }
+
+    /// Proposes and approves a higher max fee for a stuck transfer.
+    pub fn raise_max_fee(&self, transfer: &str, max_fee: u128) {
+        let action = json!({ "raise-fee-cap": { "fee_cap": max_fee.to_string() } });
+        self.resolve_stuck(transfer, &action);
+    }
+
+    /// Proposes and approves the cancellation of a stuck transfer.
+    pub fn cancel_stuck(&self, transfer: &str) {
+        self.resolve_stuck(transfer, &json!({ "abandon": {} }));
+    }
+
+    /// Proposes and approves any fee bump or cancellation of a stuck transfer.
+    pub fn resolve_stuck(&self, transfer: &str, action: &Value) {
+        let path = format!("/transactions/{transfer}/remedies");
+        self.post_and_approve(&path, &json!({ "remedy": action }));
+    }
+
+    /// Waits until a transfer's details satisfy `condition`, and returns them.
+    pub fn await_transfer(&self, transfer: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        self.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, condition)
+    }
+
+    /// Waits until an attempt has a field such as `broadcast_at`, and returns it. Attempts are numbered from 1.
+    pub fn await_attempt(&self, transfer: &str, number: usize, field: &str) -> Value {
+        let has_field = |details: &Value| !details["attempts"][number - 1][field].is_null();
+        self.await_transfer(transfer, has_field)["attempts"][number - 1].take()
+    }
+
+    /// Waits until an account's available balance is exactly `amount`.
+    pub fn await_available(&self, account: &str, amount: u128) {
+        self.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
+            response["account"]["available"] == amount.to_string().as_str()
+        });
+    }
+}
+
+/// Returns the fee in a finished transfer's details, in base units.
+pub fn fee_paid(details: &Value) -> u128 {
+    text(&details["transaction"], "fee").parse().expect("an amount")
+}

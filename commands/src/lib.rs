@@ -44,9 +44,6 @@ pub mod clearances;
 mod clock;
 pub mod deadlines;
 pub mod deposits;
-#[cfg(test)]
-#[path = "../../tests/fixtures/src/founding.rs"]
-mod founding;
 mod jobs;
 mod lookup;
 pub mod moves;

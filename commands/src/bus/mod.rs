@@ -37,12 +37,9 @@ use strongroom_store::{AppendLog, Position, ReadError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use uuid::{NoContext, Uuid};
 
-#[cfg(test)]
-mod tests;
-
 /// Commands that may wait for the disk at the same time. The sequencer's queue is longer, so an
 /// overloaded bus refuses a command before it decides on it.
-const MAX_PENDING: usize = 2048;
+pub const MAX_PENDING: usize = 2048;
 
 thread_local! {
     /// Borrowed while this thread runs a closure of [`Bus::read`], which holds the bus's lock.

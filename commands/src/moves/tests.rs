@@ -5,7 +5,6 @@ use super::{
     choice::{MAX_CANDIDATES, choose},
     *,
 };
-use crate::founding;
 use std::cell::Cell;
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
@@ -15,6 +14,7 @@ use strongroom_domain::{
     transfer::{AttemptAuthorised, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
+use strongroom_domain_testkit::genesis::{charter_for, policy_for, rule};
 use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -84,15 +84,15 @@ fn running_low() -> State {
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
     let ceiling = WalletCeiling { asset: COINS, max, keep, low, colder: NEW };
-    let mut policy = founding::policy([]);
-    policy.rules.push(founding::rule("ceiling", ceiling));
+    let mut policy = policy_for(Vec::new(), []);
+    policy.rules.push(rule("ceiling", ceiling));
     let account = AccountId(Uuid::from_u128(8));
     let cap = Amount::new(1_000);
     policy
         .upkeep
         .insert(NETWORK, Upkeep { account, cap, per_day: Amount::new(10_000), node: None });
     let log = LogId(Uuid::from_u128(9));
-    let charter = founding::charter(log, Vec::new(), Vec::new(), policy).into();
+    let charter = charter_for(log, Vec::new(), policy).into();
     let founded = Founded { charter, signatures: Vec::new() };
     put(&mut state, Stream::Charter, CharterEvent::from(founded));
     state

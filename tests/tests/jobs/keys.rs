@@ -1,7 +1,7 @@
 //! Scenarios of the jobs that work with signers: `checkpoints`, `signers`, `ceremonies` and `proofs`. Each runs many
 //! times. Another call of the jobs fails each time (`main.rs`), and in the end everything must have happened once.
 
-use super::custody::{Custody, proven_epoch};
+use super::cluster::{SignerCluster, proven_epoch};
 use super::faults::FaultyLog;
 use super::{Scenario, clock};
 use std::collections::BTreeSet;
@@ -9,14 +9,16 @@ use std::sync::Mutex;
 use strongroom_commands::Bus;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::Worker;
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Command, KeyId, ProposalId, planned_change};
+use strongroom_domain_testkit::names::MAKER;
 use uuid::Uuid;
 
 /// A log without a checkpoint, and a signer that couldn't use a key. The server asks it again until it can use the key,
 /// or answers that it never will.
 pub(crate) struct CosignedCheckpoints {
-    custody: Custody,
+    cluster: SignerCluster,
     key: KeyId,
     /// The server's connections.
     connections: Mutex<Option<Signers>>,
@@ -24,19 +26,19 @@ pub(crate) struct CosignedCheckpoints {
 
 impl Scenario for CosignedCheckpoints {
     async fn prepare(log: &FaultyLog) -> Self {
-        let custody = Custody::found(log).await;
-        let holders = custody.signers();
+        let cluster = SignerCluster::new(log).await;
+        let holders = cluster.signers();
         let expires_at = clock().plus_seconds(3_600);
         let protocol = Protocol::FrostSecp256k1Tr;
         // Nobody approves the key, so the signer refuses to use it.
-        let (key, _) = custody.house.propose_key(protocol, holders, expires_at).await;
-        Self { custody, key, connections: Mutex::default() }
+        let (key, _) = cluster.bus.propose_key(protocol, holders, expires_at).await;
+        Self { cluster, key, connections: Mutex::default() }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        let (signers, _) = self.custody.start(bus, worker);
+        let (signers, _) = self.cluster.start(bus, worker);
         signers.mark_key_unusable(
-            self.custody.signers()[0],
+            self.cluster.signers()[0],
             self.key,
             "its token does not respond",
         );
@@ -48,29 +50,29 @@ impl Scenario for CosignedCheckpoints {
         let are_well = |signers: &Signers| {
             signers.disconnected_signers().is_empty() && signers.unusable_keys().is_empty()
         };
-        connections.as_ref().is_some_and(are_well) && self.custody.is_covered(bus)
+        connections.as_ref().is_some_and(are_well) && self.cluster.is_covered(bus)
     }
 
     async fn check(&self, _: &FaultyLog) {
-        self.custody.check_checkpoint();
+        self.cluster.check_checkpoint();
     }
 }
 
 /// A new key.
 pub(crate) struct Ceremony {
-    custody: Custody,
+    cluster: SignerCluster,
     key: KeyId,
 }
 
 impl Scenario for Ceremony {
     async fn prepare(log: &FaultyLog) -> Self {
-        let custody = Custody::found(log).await;
-        let key = custody.request_key(Protocol::FrostSecp256k1Tr).await;
-        Self { custody, key }
+        let cluster = SignerCluster::new(log).await;
+        let key = cluster.request_key(Protocol::FrostSecp256k1Tr).await;
+        Self { cluster, key }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        self.custody.start(bus, worker);
+        self.cluster.start(bus, worker);
     }
 
     fn is_complete(&self, bus: &Bus) -> bool {
@@ -86,27 +88,26 @@ impl Scenario for Ceremony {
 
 /// New shares of a key for the same signers.
 pub(crate) struct Refresh {
-    custody: Custody,
+    cluster: SignerCluster,
     key: KeyId,
 }
 
 impl Scenario for Refresh {
     async fn prepare(log: &FaultyLog) -> Self {
-        let custody = Custody::found(log).await;
-        let key = custody.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
-        let house = &custody.house;
-        let change = house.bus.read(|state| planned_change(state, key, BTreeSet::new(), None));
+        let cluster = SignerCluster::new(log).await;
+        let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
+        let bus = &cluster.bus;
+        let change = bus.read(|state| planned_change(state, key, BTreeSet::new(), None));
         let proposal = ProposalId(Uuid::now_v7());
         let change = change.unwrap();
-        let maker = house.maker;
         let expires_at = clock().plus_seconds(3_600);
-        house.run(Command::RequestKeyChange { proposal, change, maker, expires_at }).await;
-        house.approve(proposal).await;
-        Self { custody, key }
+        bus.run(Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at }).await;
+        bus.approve(proposal).await;
+        Self { cluster, key }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        self.custody.start(bus, worker);
+        self.cluster.start(bus, worker);
     }
 
     fn is_complete(&self, bus: &Bus) -> bool {

@@ -15,14 +15,7 @@
     reason = "clippy takes helpers of an integration test for product code"
 )]
 
-#[allow(dead_code, reason = "shared with the tests of transfers")]
-#[path = "../../../commands/tests/transfers/house.rs"]
-mod house;
-#[allow(dead_code, reason = "shared with the tests of transfers")]
-#[path = "../../../commands/tests/transfers/institution.rs"]
-mod institution;
-
-mod custody;
+mod cluster;
 mod faults;
 mod http;
 mod keys;
@@ -41,8 +34,8 @@ use std::time::{Duration, SystemTime};
 use strongroom_commands::Bus;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_domain::Timestamp;
-use strongroom_fixtures::{founding, repetitions};
 use strongroom_store::ReadLog as _;
+use strongroom_store_testkit::repetitions;
 use tokio::time::Instant;
 
 macro_rules! jobs {
@@ -245,10 +238,9 @@ fn tokens_that_an_issuer_has_frozen_hold_up_no_others() {
 #[tokio::test]
 async fn waiting_for_durable_entries_reads_none() {
     let log = FaultyLog::new(&Arc::default());
-    let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
-    let institution = institution::Institution::found_on(bus).await;
+    let bus = records::initialize(&log).await;
     let before = log.faults.calls();
-    institution.house.bus.durable().await;
+    bus.durable().await;
     assert_eq!(log.faults.calls(), before);
 }
 

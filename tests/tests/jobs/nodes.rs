@@ -76,7 +76,7 @@ pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
 }
 
 /// A node of Bitcoin's family that takes each transaction into a block of its own. Block 1 is the one that all
-/// deposits of `House` are in.
+/// deposits of a `TestWallet` are in.
 pub(crate) struct CoreNode {
     chain: &'static bitcoin::Chain,
     /// The transactions in the blocks from 2 on, read and raw.
@@ -176,7 +176,7 @@ fn whole(transaction: &SignedView, raw: &str) -> Value {
 }
 
 /// A node of an EVM network that takes each transaction into a block of its own, for a price of 1 wei for each gas.
-/// Block 1 is the one that all deposits of `House` are in.
+/// Block 1 is the one that all deposits of a `TestWallet` are in.
 pub(crate) struct EvmNode {
     chain: ethereum::Chain,
     /// The transactions in the blocks from 2 on.
@@ -209,7 +209,7 @@ impl EvmNode {
         self.transactions.lock().unwrap().len()
     }
 
-    /// The hash of block 1 is 0, as `House` has it.
+    /// The hash of block 1 is 0, as in `TestWallet::deposit`.
     fn hash(height: usize) -> String {
         height.checked_sub(1).map_or_else(|| "f".repeat(64), |number| format!("{number:064x}"))
     }

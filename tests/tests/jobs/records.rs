@@ -3,9 +3,6 @@
 //! everything must have happened once.
 
 use super::faults::{Faults, FaultyLog, NoAnswer};
-use super::founding::{label, sign};
-use super::house::price_source;
-use super::institution::Institution;
 use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client};
 use super::transfers::Node;
 use super::{Scenario, clock, folder, http};
@@ -23,11 +20,14 @@ use strongroom_commands::reconciliation::{
     CountLedger, Counters, LastComparison, ReadModel, Reconciliation, counters,
 };
 use strongroom_commands::worker::Worker;
+use strongroom_commands_testkit::{BusExt as _, participants};
 use strongroom_domain::charter::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
 use strongroom_domain::{Amount, Bytes, Network, PersonId, Recorded, State, statement};
+use strongroom_domain_testkit::institution::price_key;
+use strongroom_domain_testkit::names::{MAKER, label, sign};
 use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
@@ -36,17 +36,20 @@ use strongroom_store::{BoxFuture, LogLocation, Options, ReadLog as _};
 use strongroom_webhooks::alarms::AlarmBoard;
 use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 
-pub(crate) async fn found(log: &FaultyLog) -> Institution {
-    Institution::found_on(Bus::open(Arc::new(log.clone()), clock).await.unwrap()).await
+/// Opens a bus on an empty log, and initializes it with simulated signers.
+pub(crate) async fn initialize(log: &FaultyLog) -> Bus {
+    let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+    bus.initialize().await;
+    bus
 }
 
 /// Proposals that end after so many seconds.
-async fn propose(institution: &Institution, seconds: [u64; 2]) {
+async fn propose(bus: &Bus, seconds: [u64; 2]) {
     let protocol = Protocol::FrostSecp256k1Tr;
     for seconds in seconds {
-        let holders = institution.holders(protocol);
+        let holders = participants(protocol);
         let expires_at = clock().plus_seconds(seconds);
-        institution.house.propose_key(protocol, holders, expires_at).await;
+        bus.propose_key(protocol, holders, expires_at).await;
     }
 }
 
@@ -59,7 +62,7 @@ pub(crate) struct Expiry;
 
 impl Scenario for Expiry {
     async fn prepare(log: &FaultyLog) -> Self {
-        propose(&found(log).await, [60, 90]).await;
+        propose(&initialize(log).await, [60, 90]).await;
         Self
     }
 
@@ -96,7 +99,7 @@ pub(crate) struct PriceReading(Arc<QuotedPrices>);
 
 impl Scenario for PriceReading {
     async fn prepare(log: &FaultyLog) -> Self {
-        found(log).await;
+        initialize(log).await;
         let quote = |network: Network| {
             let asset = network.native_asset();
             let currency = label("usd");
@@ -104,7 +107,7 @@ impl Scenario for PriceReading {
             let at = clock();
             let signature = Bytes::default();
             let mut quoted = Quoted { asset, currency, minor_units, at, signature };
-            quoted.signature = sign(&price_source(), &statement::price(&Quote::from(&quoted)));
+            quoted.signature = sign(&price_key(), &statement::price(&Quote::from(&quoted)));
             quoted
         };
         let quotes = PRICED.into_iter().map(quote).collect();
@@ -229,7 +232,7 @@ pub(crate) struct WebhookEvents {
 
 impl Scenario for WebhookEvents {
     async fn prepare(log: &FaultyLog) -> Self {
-        propose(&found(log).await, [3_600; 2]).await;
+        propose(&initialize(log).await, [3_600; 2]).await;
         let events: Arc<Mutex<BTreeMap<String, Vec<Place>>>> = Arc::default();
         let places = Arc::clone(&events);
         let note = move |headers: &str, message: &Value| {
@@ -265,8 +268,7 @@ impl Scenario for WebhookEvents {
 fn a_server_that_takes_over_sends_the_messages_that_wait() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        let bus = &institution.house.bus;
+        let bus = &initialize(&log).await;
         let events: Arc<Mutex<Vec<Place>>> = Arc::default();
         let places = Arc::clone(&events);
         let note = move |headers: &str, _: &Value| places.lock().unwrap().push(place(headers));
@@ -280,12 +282,12 @@ fn a_server_that_takes_over_sends_the_messages_that_wait() {
         let webhooks = receiver.subscribe_on("first.db", &away, bus, &mut first);
         let is_ready = || webhooks.outbox().queue_status("erp").unwrap().cursor == start.get();
         super::until(&"first", &first.handle(), is_ready).await;
-        propose(&institution, [3_600; 2]).await;
+        propose(bus, [3_600; 2]).await;
         let proposed = u64::try_from(places_after(&log, start).await.len()).unwrap();
         let waits = || webhooks.outbox().queue_status("erp").unwrap().waiting == proposed;
         super::until(&"first", &first.handle(), waits).await;
         first.stop().await;
-        propose(&institution, [3_600; 2]).await;
+        propose(bus, [3_600; 2]).await;
 
         let mut second = Worker::new(bus);
         receiver.subscribe_on("second.db", &receiver.config, bus, &mut second);
@@ -351,8 +353,8 @@ pub(crate) struct Differences {
 
 impl Scenario for Differences {
     async fn prepare(log: &FaultyLog) -> Self {
-        let institution = found(log).await;
-        institution.funded(LITECOIN, &[70_000]).await;
+        let bus = initialize(log).await;
+        bus.funded_wallet(LITECOIN, &[70_000]).await;
         let node = CoreNode::of(LITECOIN);
         let node = Node::start(log, move |request| node.answer(request)).await;
         let alarms: Arc<Mutex<BTreeSet<String>>> = Arc::default();
@@ -365,7 +367,7 @@ impl Scenario for Differences {
             }
         };
         let receiver = Receiver::start(log, &["alarm.opened"], receive).await;
-        let owner = institution.house.maker;
+        let owner = MAKER;
         let faults = Arc::clone(&log.faults);
         Self { node, owner, receiver, alarms, faults }
     }
@@ -398,18 +400,18 @@ impl Scenario for Differences {
 }
 
 /// Starts to compare the log with a node.
-fn compare(log: &FaultyLog, institution: &Institution, node: &Node) -> (Worker, LastComparison) {
-    compare_on(LITECOIN, institution.house.maker, log, institution, node)
+fn compare(log: &FaultyLog, bus: &Bus, node: &Node) -> (Worker, LastComparison) {
+    compare_on(LITECOIN, MAKER, log, bus, node)
 }
 
 fn compare_on(
     network: Network,
     owner: PersonId,
     log: &FaultyLog,
-    institution: &Institution,
+    bus: &Bus,
     node: &Node,
 ) -> (Worker, LastComparison) {
-    let bus = institution.house.bus.clone();
+    let bus = bus.clone();
     let nodes = client(network, node.address);
     let mut worker = Worker::new(&bus);
     node.watch(&nodes, &bus, &mut worker);
@@ -425,10 +427,10 @@ fn compare_on(
     (worker, last)
 }
 
-fn open_gaps(institution: &Institution) -> Vec<Gap> {
+fn open_gaps(bus: &Bus) -> Vec<Gap> {
     let gaps =
         |state: &State| state.reconciliation.open().map(|(_, open)| open.kind.gap()).collect();
-    institution.house.bus.read(gaps)
+    bus.read(gaps)
 }
 
 /// A node at which every address has `balance()` wei.
@@ -452,14 +454,13 @@ async fn node_with_balance(
 fn a_shortfall_is_recorded_although_its_amount_changes() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        institution.funded(ETHEREUM, &[50_000_000]).await;
+        let bus = initialize(&log).await;
+        bus.funded_wallet(ETHEREUM, &[50_000_000]).await;
         let wei = AtomicU64::new(0);
         let node = node_with_balance(&log, move || wei.fetch_add(1, Ordering::Relaxed)).await;
-        let (worker, _) = compare_on(ETHEREUM, institution.house.maker, &log, &institution, &node);
-        super::until(&"a shortfall", &worker.handle(), || !open_gaps(&institution).is_empty())
-            .await;
-        assert_eq!(open_gaps(&institution), [Gap::Less(Amount::new(49_999_999))]);
+        let (worker, _) = compare_on(ETHEREUM, MAKER, &log, &bus, &node);
+        super::until(&"a shortfall", &worker.handle(), || !open_gaps(&bus).is_empty()).await;
+        assert_eq!(open_gaps(&bus), [Gap::Less(Amount::new(49_999_999))]);
     });
 }
 
@@ -467,15 +468,15 @@ fn a_shortfall_is_recorded_although_its_amount_changes() {
 fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        institution.funded(ETHEREUM, &[50_000_000]).await;
+        let bus = initialize(&log).await;
+        bus.funded_wallet(ETHEREUM, &[50_000_000]).await;
         let wei = Arc::new(AtomicU64::new(50_000_001));
         let on_chain = Arc::clone(&wei);
         let node = node_with_balance(&log, move || on_chain.load(Ordering::Relaxed)).await;
         let stranger = PersonId(uuid::Uuid::nil());
-        let (worker, _) = compare_on(ETHEREUM, stranger, &log, &institution, &node);
+        let (worker, _) = compare_on(ETHEREUM, stranger, &log, &bus, &node);
         let handle = worker.handle();
-        let is_open = |gap| open_gaps(&institution).contains(&gap);
+        let is_open = |gap| open_gaps(&bus).contains(&gap);
         super::until(&"the surplus", &handle, || is_open(Gap::More(Amount::new(1)))).await;
         wei.store(0, Ordering::Relaxed);
         super::until(&"the theft", &handle, || is_open(Gap::Less(Amount::new(50_000_000)))).await;
@@ -487,8 +488,7 @@ fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
 fn a_comparison_that_never_finishes_raises_an_alarm() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        let bus = institution.house.bus.clone();
+        let bus = initialize(&log).await;
         let nodes = client(ETHEREUM, node_with_balance(&log, || 0).await.address);
         let mut worker = Worker::new(&bus);
         worker.start(Reconciliation {
@@ -496,7 +496,7 @@ fn a_comparison_that_never_finishes_raises_an_alarm() {
             last: LastComparison::new(&nodes),
             nodes,
             read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
-            owner: institution.house.maker,
+            owner: MAKER,
             every_s: 3_600,
         });
         let handle = worker.handle();
@@ -515,8 +515,8 @@ fn a_comparison_that_never_finishes_raises_an_alarm() {
 async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let _clock = super::stop_clock();
     let log = FaultyLog::new(&Arc::default());
-    let institution = found(&log).await;
-    let address = institution.funded(LITECOIN, &[70_000, 30_000]).await.address;
+    let bus = initialize(&log).await;
+    let address = bus.funded_wallet(LITECOIN, &[70_000, 30_000]).await.address;
     let to = Destination::parse(Chain::of(LITECOIN).unwrap(), address.as_str()).unwrap();
     let chain = CoreNode::of(LITECOIN);
     let script = hex::encode(to.script().as_bytes());
@@ -533,9 +533,9 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
         _ => chain.answer(request),
     };
     let node = Node::start(&log, respond).await;
-    let (worker, _) = compare(&log, &institution, &node);
+    let (worker, _) = compare(&log, &bus, &node);
     let handle = worker.handle();
-    let gaps = || open_gaps(&institution);
+    let gaps = || open_gaps(&bus);
     let says_its_limit = || {
         let waiting = handle.waiting("reconciliation", LITECOIN);
         waiting.is_some_and(|waiting| waiting.reason.contains("finds no others"))
@@ -550,8 +550,8 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
 async fn a_long_scan_restarts_if_its_answer_is_lost() {
     let _clock = super::stop_clock();
     let log = FaultyLog::new(&Arc::default());
-    let institution = found(&log).await;
-    institution.funded(LITECOIN, &[70_000]).await;
+    let bus = initialize(&log).await;
+    bus.funded_wallet(LITECOIN, &[70_000]).await;
     let chain = CoreNode::of(LITECOIN);
     let has_ended = Arc::new(AtomicBool::new(false));
     let ended = Arc::clone(&has_ended);
@@ -565,7 +565,7 @@ async fn a_long_scan_restarts_if_its_answer_is_lost() {
         }
     };
     let node = Node::start(&log, respond).await;
-    let (worker, last) = compare(&log, &institution, &node);
+    let (worker, last) = compare(&log, &bus, &node);
     let handle = worker.handle();
     let is_scanning = || {
         let waiting = handle.waiting("reconciliation", LITECOIN);

@@ -2,13 +2,13 @@
 //! its chain, and only if its key signs for it. If the node is behind or the key doesn't sign, a person can still seal
 //! the epoch, but must name the number of wallets that are unproven and don't count.
 
-use super::custody::Custody;
+use super::cluster::SignerCluster;
 use super::faults::{Faults, FaultyLog};
 use super::nodes::{CoreNode, LITECOIN, client};
 use super::records::Model;
 use super::signers::REFUSAL;
 use super::transfers::Node;
-use super::{Scenario, clock, simulate, until};
+use super::{Scenario, simulate, until};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use strongroom_chains::bitcoin::{Chain, Destination};
@@ -18,11 +18,12 @@ use strongroom_commands::reconciliation::{LastComparison, Reconciliation};
 use strongroom_commands::reserves::{Comparisons, Epochs, ITEM};
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes};
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::{Protocol, Quarantined};
 use strongroom_domain::proposal::ProveReserves;
-use strongroom_domain::{Amount, Command, ProposalId};
+use strongroom_domain::{Amount, Command};
+use strongroom_domain_testkit::names::MAKER;
 use tokio::sync::mpsc;
-use uuid::Uuid;
 
 /// What a node says about the wallet's only UTXO.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,16 +36,16 @@ enum Says {
 
 /// An epoch that a quorum has opened, and a wallet with one UTXO.
 pub(crate) struct ProofOfReserves {
-    custody: Custody,
+    cluster: SignerCluster,
     node: Node,
     faults: Arc<Faults>,
 }
 
 impl ProofOfReserves {
     async fn with(log: &FaultyLog, says: Says) -> Self {
-        let custody = Custody::found(log).await;
-        let key = custody.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
-        let address = custody.funded_wallet(key).await.address;
+        let cluster = SignerCluster::new(log).await;
+        let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
+        let address = cluster.funded_wallet(key).await.address;
         let rules = Chain::of(LITECOIN).unwrap();
         let script = Destination::parse(rules, address.as_str()).unwrap();
         let unspent = json!({
@@ -65,18 +66,13 @@ impl ProofOfReserves {
             told
         };
         let node = Node::start(log, respond).await;
-        let proposal = ProposalId(Uuid::now_v7());
-        let expires_at = clock().plus_seconds(3_600);
-        let subject = ProveReserves {}.into();
-        let maker = custody.house.maker;
-        custody.house.run(Command::Propose { proposal, subject, maker, expires_at }).await;
-        custody.house.approve(proposal).await;
-        Self { custody, node, faults: Arc::clone(&log.faults) }
+        cluster.bus.propose_and_approve(ProveReserves {}.into()).await;
+        Self { cluster, node, faults: Arc::clone(&log.faults) }
     }
 
     /// Runs all jobs until something holds.
     async fn run(&self, holds: impl Fn(&WorkerHandle) -> bool) {
-        let bus = &self.custody.house.bus;
+        let bus = &self.cluster.bus;
         let mut worker = Worker::new(bus);
         self.start(bus, &mut worker);
         let handle = worker.handle();
@@ -85,20 +81,16 @@ impl ProofOfReserves {
 
     /// Asserts that a person must name the wallet that nobody has proven, and that it doesn't count.
     async fn is_sealed_without_its_wallet(&self) {
-        let house = &self.custody.house;
-        let seal = |unproven| Command::SealReserves {
-            epoch: 1,
-            unproven,
-            hidden: None,
-            person: house.maker,
-        };
-        assert!(house.attempt(seal(0)).await.is_err(), "sealed as if the key had signed");
-        let total = house.bus.read(|state| {
+        let bus = &self.cluster.bus;
+        let seal =
+            |unproven| Command::SealReserves { epoch: 1, unproven, hidden: None, person: MAKER };
+        assert!(bus.try_run(seal(0)).await.is_err(), "sealed as if the key had signed");
+        let total = bus.read(|state| {
             state.reserves.open().unwrap().totals().unwrap()[&LITECOIN.native_asset()]
         });
         assert_eq!((total.owed, total.held), (Amount::new(1_000_000), Amount::ZERO));
-        house.run(seal(1)).await;
-        assert!(house.bus.read(|state| state.reserves.open().is_none()));
+        bus.run(seal(1)).await;
+        assert!(bus.read(|state| state.reserves.open().is_none()));
     }
 }
 
@@ -108,7 +100,7 @@ impl Scenario for ProofOfReserves {
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        let (signers, checkpoints) = self.custody.start(bus, worker);
+        let (signers, checkpoints) = self.cluster.start(bus, worker);
         let nodes = client(LITECOIN, self.node.address);
         self.node.watch(&nodes, bus, worker);
         let last = LastComparison::new(&nodes);
@@ -116,7 +108,7 @@ impl Scenario for ProofOfReserves {
             bus: bus.clone(),
             nodes,
             read_model: Arc::new(Model { bus: bus.clone(), faults: Arc::clone(&self.faults) }),
-            owner: self.custody.house.maker,
+            owner: MAKER,
             every_s: 3_600,
             last: last.clone(),
         });
@@ -146,7 +138,7 @@ impl Scenario for ProofOfReserves {
 fn what_a_node_lacks_counts_for_nothing() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Gone).await;
-        let bus = &proof.custody.house.bus;
+        let bus = &proof.cluster.bus;
         proof.run(|_| proof.is_complete(bus)).await;
         let totals = bus.read(|state| state.reserves.open().unwrap().totals().unwrap());
         let total = totals[&LITECOIN.native_asset()];
@@ -158,9 +150,9 @@ fn what_a_node_lacks_counts_for_nothing() {
 fn a_proof_names_a_network_without_a_node() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
-        let bus = &proof.custody.house.bus;
+        let bus = &proof.cluster.bus;
         let mut worker = Worker::new(bus);
-        let (signers, checkpoints) = proof.custody.start(bus, &mut worker);
+        let (signers, checkpoints) = proof.cluster.start(bus, &mut worker);
         let (request, _requests) = mpsc::unbounded_channel();
         let last = LastComparison::new(&ChainNodes::new());
         worker.start(Epochs {
@@ -194,10 +186,10 @@ fn a_node_that_is_behind_counts_no_wallet() {
 fn a_person_ends_a_proof_for_which_a_key_does_not_sign() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
-        let house = &proof.custody.house;
-        let key = house.bus.read(|state| *state.keys.keys().next().unwrap());
+        let bus = &proof.cluster.bus;
+        let key = bus.read(|state| *state.keys.keys().next().unwrap());
         let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: None };
-        house.run(Command::QuarantineKey { key, quarantined }).await;
+        bus.run(Command::QuarantineKey { key, quarantined }).await;
         proof.run(|worker| says_why(worker, "quarantined")).await;
         proof.is_sealed_without_its_wallet().await;
     });

@@ -1,11 +1,10 @@
 //! Scenarios of the jobs that work with nodes: `blocks`, `transfers` and `moves`. Each runs many times. Another call of
 //! the jobs fails each time (`main.rs`), and in the end everything must have happened once.
 
-use super::custody::Custody;
+use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::institution::{Institution, payee};
 use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client, ethereum_node};
-use super::records::found;
+use super::records::initialize;
 use super::{Scenario, advance, clock, http, simulate, until};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use serde_json::{Value, json};
@@ -25,6 +24,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes, Request};
+use strongroom_commands_testkit::{BusExt as _, participants, payee, unreachable_signers};
 use strongroom_domain::charter::Role;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
@@ -35,6 +35,7 @@ use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
     Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
 };
+use strongroom_domain_testkit::names::MAKER;
 use strongroom_sandbox::cursors::MemoryCursors;
 use uuid::Uuid;
 
@@ -75,7 +76,7 @@ pub(crate) struct Deposit(Node);
 
 impl Scenario for Deposit {
     async fn prepare(log: &FaultyLog) -> Self {
-        let address = found(log).await.funded(ETHEREUM, &[]).await.address;
+        let address = initialize(log).await.funded_wallet(ETHEREUM, &[]).await.address;
         Self(Node::start(log, move |request| ethereum_node(request, &address)).await)
     }
 
@@ -97,7 +98,7 @@ pub(crate) struct SkippedBlock(Deposit);
 
 impl SkippedBlock {
     async fn with(log: &FaultyLog, lacks_it: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        let address = found(log).await.funded(ETHEREUM, &[]).await.address;
+        let address = initialize(log).await.funded_wallet(ETHEREUM, &[]).await.address;
         let respond = move |request: &Value| {
             if request["params"] == json!(["0x2", true]) && lacks_it() {
                 let error = json!({ "code": -32_000, "message": "the block is damaged" });
@@ -164,8 +165,8 @@ fn a_block_that_a_node_lacks_stops_no_other() {
 fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        let address = institution.funded(ETHEREUM, &[]).await.address;
+        let bus = &initialize(&log).await;
+        let address = bus.funded_wallet(ETHEREUM, &[]).await.address;
         let is_hidden = Arc::new(AtomicBool::new(true));
         let hides = Arc::clone(&is_hidden);
         let respond = move |request: &Value| {
@@ -176,7 +177,6 @@ fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
             response
         };
         let node = Node::start(&log, respond).await;
-        let bus = &institution.house.bus;
         let nodes = client(ETHEREUM, node.address);
         let mut worker = Worker::new(bus);
         node.watch(&nodes, bus, &mut worker);
@@ -259,9 +259,8 @@ async fn waits_for_a_difference(is_takeover: bool) {
 fn the_policy_refuses_a_payment_before_the_node_does() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        let house = &institution.house;
-        let desk = institution.funded(ETHEREUM, &[1_000_000_000]).await;
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let chain = EvmNode::of(ETHEREUM);
         let respond = move |request: &Value| {
             let is_payment = request["method"] == "eth_estimateGas";
@@ -272,15 +271,14 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
             chain.answer(request)
         };
         let nodes = client(ETHEREUM, Node::start(&log, respond).await.address);
-        let allowed = house.intent(&desk, 1_000, 210_000);
+        let allowed = wallet.intent(1_000, 210_000);
         let stranger = format!("0x{:040x}", 7).parse().unwrap();
         let forbidden = Intent { destination: stranger, ..allowed.clone() };
         for (intent, is_refused) in [(allowed, true), (forbidden, false)] {
             let proposal = ProposalId(Uuid::now_v7());
-            let maker = house.maker;
-            let expires_at = house.bus.now().plus_seconds(600);
-            let request = Command::RequestTransfer { intent, proposal, maker, expires_at };
-            let checked = check_payment(&house.bus, &nodes, &request).await;
+            let expires_at = bus.now().plus_seconds(600);
+            let request = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
+            let checked = check_payment(&bus, &nodes, &request).await;
             assert_eq!(checked.is_err(), is_refused, "{checked:?}");
         }
     });
@@ -291,40 +289,32 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
 fn the_default_fee_cap_is_three_times_the_planned_fee() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let institution = found(&log).await;
-        let house = &institution.house;
-        let desk = institution.funded(ETHEREUM, &[1_000_000_000]).await;
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let chain = EvmNode::of(ETHEREUM);
         let node = Node::start(&log, move |request| chain.answer(request)).await;
         let nodes = client(ETHEREUM, node.address);
-        let maker = house.maker;
         for includes_fee in [false, true] {
-            let mut intent = Intent { includes_fee, ..house.intent(&desk, 1_000_000, 0) };
-            let fee_cap = default_fee_cap(&house.bus, &nodes, &intent, maker).await;
+            let mut intent = Intent { includes_fee, ..wallet.intent(1_000_000, 0) };
+            let fee_cap = default_fee_cap(&bus, &nodes, &intent, MAKER).await;
             intent.fee_cap = fee_cap;
             let proposal = ProposalId(Uuid::now_v7());
-            let expires_at = house.bus.now().plus_seconds(600);
-            let request = Command::RequestTransfer { intent, proposal, maker, expires_at };
-            let estimate = check_payment(&house.bus, &nodes, &request).await.unwrap();
+            let expires_at = bus.now().plus_seconds(600);
+            let request = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
+            let estimate = check_payment(&bus, &nodes, &request).await.unwrap();
             assert_eq!(estimate, FeeEstimate::Planned(Amount::new(fee_cap.units() / 3)));
         }
         // A client who can pay the fee, but not three times as much, isn't refused.
-        let usual =
-            default_fee_cap(&house.bus, &nodes, &house.intent(&desk, 1_000_000, 0), maker).await;
+        let usual = default_fee_cap(&bus, &nodes, &wallet.intent(1_000_000, 0), MAKER).await;
         let left = usual.units() / 2;
-        let intent = house.intent(&desk, 1_000_000_000 - left, 0);
-        assert_eq!(default_fee_cap(&house.bus, &nodes, &intent, maker).await, Amount::new(left));
+        let intent = wallet.intent(1_000_000_000 - left, 0);
+        assert_eq!(default_fee_cap(&bus, &nodes, &intent, MAKER).await, Amount::new(left));
     });
 }
 
 /// Authorises the first attempt of a transfer. Its key would be in an HSM, which no test here has.
-async fn authorise(
-    institution: &Institution,
-    transfer: TransferId,
-    fees: &Quote,
-) -> AttemptAuthorised {
-    let house = &institution.house;
-    let (payer, request) = house.bus.read(|state| {
+async fn authorise(bus: &Bus, transfer: TransferId, fees: &Quote) -> AttemptAuthorised {
+    let (payer, request) = bus.read(|state| {
         let request = state.transfers[&transfer].request().unwrap().clone();
         (chains::Payer::of(state, &request).unwrap(), request)
     });
@@ -333,15 +323,15 @@ async fn authorise(
     let (planned, spends) = family.plan(&payer, &request, &estimate, fees).unwrap();
     let Planned { unsigned, fee } = planned;
     let key = payer.key.plan.key;
-    let signers = institution.holders(Protocol::Pkcs11Secp256k1);
+    let signers = participants(Protocol::Pkcs11Secp256k1);
     let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
-    house.run(Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends }).await;
+    bus.run(Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends }).await;
     attempt
 }
 
 /// A signed transfer that no node has.
 struct SignedTransfer {
-    institution: Institution,
+    bus: Bus,
     transfer: TransferId,
     transaction: String,
     fee: Amount,
@@ -349,17 +339,16 @@ struct SignedTransfer {
 
 impl SignedTransfer {
     async fn prepare(log: &FaultyLog) -> Self {
-        let institution = found(log).await;
-        let house = &institution.house;
-        let desk = institution.funded(ETHEREUM, &[1_000_000_000]).await;
-        let transfer = house.transfer(&desk, 1_000, 210_000).await;
+        let bus = initialize(log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
+        let transfer = bus.withdraw(&wallet, 1_000, 210_000).await;
         let gas = ethereum::MIN_GAS;
         let fees = ethereum::Quote { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
-        let fee = authorise(&institution, transfer, &Quote::new(&fees)).await.fee;
-        let SignedTx { raw, id: transaction } = sign_attempt(&house.bus, transfer, 1);
+        let fee = authorise(&bus, transfer, &Quote::new(&fees)).await.fee;
+        let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
-        house.run(Command::RecordSigned { transfer, signed }).await;
-        Self { institution, transfer, transaction, fee }
+        bus.run(Command::RecordSigned { transfer, signed }).await;
+        Self { bus, transfer, transaction, fee }
     }
 
     /// Starts a node that takes the transaction into block 2.
@@ -390,7 +379,7 @@ impl SignedTransfer {
 fn submit(network: Network, node: &Node, bus: &Bus, worker: &mut Worker) {
     let nodes = client(network, node.address);
     node.watch(&nodes, bus, worker);
-    let (signers, checkpoints) = super::institution::unreachable_signers(bus);
+    let (signers, checkpoints) = unreachable_signers(bus);
     worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
 }
 
@@ -430,14 +419,13 @@ impl Scenario for UndonePayment {
     async fn prepare(log: &FaultyLog) -> Self {
         let signed = SignedTransfer::prepare(log).await;
         let node = signed.accepting_node(log).await;
-        let SignedTransfer { institution, transfer, transaction, fee } = signed;
-        let house = institution.house;
-        house.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
+        let SignedTransfer { bus, transfer, transaction, fee } = signed;
+        bus.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
         let block = BlockRef { height: 2, hash: "ff".repeat(32) };
         let paid = Amount::new(1_000);
         let confirmed =
             Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };
-        house.run(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).await;
+        bus.run(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).await;
         Self { node, transfer }
     }
 
@@ -494,7 +482,7 @@ fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
         is_behind.store(true, Ordering::Relaxed);
 
         let mut worker = Worker::new(&bus);
-        let (signers, checkpoints) = super::institution::unreachable_signers(&bus);
+        let (signers, checkpoints) = unreachable_signers(&bus);
         worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
         let handle = worker.handle();
         let waiting = || handle.waiting(Transfers::NAME, transfer);
@@ -574,17 +562,16 @@ fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
 
 impl Scenario for SignedTwice {
     async fn prepare(log: &FaultyLog) -> Self {
-        let institution = found(log).await;
-        let house = &institution.house;
-        let desk = institution.funded(CASH, &[1_000_000]).await;
-        house.derive(desk.wallet, chains::bitcoin::CHANGE, None).await;
-        let transfer = house.transfer(&desk, 100_000, 50_000).await;
+        let bus = initialize(log).await;
+        let wallet = bus.funded_wallet(CASH, &[1_000_000]).await;
+        bus.derive_address(wallet.id, chains::bitcoin::CHANGE, None).await;
+        let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
         let fees = chains::bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 };
-        authorise(&institution, transfer, &Quote::new(&fees)).await;
-        let SignedTx { raw, id: transaction } = sign_attempt(&house.bus, transfer, 1);
-        let submitted = sign_attempt(&house.bus, transfer, 2);
+        authorise(&bus, transfer, &Quote::new(&fees)).await;
+        let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
+        let submitted = sign_attempt(&bus, transfer, 2);
         let signed = AttemptSigned { attempt: 1, raw, transaction };
-        house.run(Command::RecordSigned { transfer, signed }).await;
+        bus.run(Command::RecordSigned { transfer, signed }).await;
         let chain = CoreNode::of(CASH);
         chain.answer(&json!({ "method": "sendrawtransaction", "params": [submitted.raw] }));
         let node = Node::start(log, move |request| chain.answer(request)).await;
@@ -606,7 +593,7 @@ impl Scenario for SignedTwice {
 
 /// Starts all jobs that payments and internal moves need. Returns the connections to signers.
 pub(crate) fn pay(
-    custody: &Custody,
+    cluster: &SignerCluster,
     network: Network,
     node: &Node,
     bus: &Bus,
@@ -614,7 +601,7 @@ pub(crate) fn pay(
 ) -> Signers {
     let nodes = client(network, node.address);
     node.watch(&nodes, bus, worker);
-    let (signers, checkpoints) = custody.start(bus, worker);
+    let (signers, checkpoints) = cluster.start(bus, worker);
     let connections = signers.clone();
     let settings = Settings::default();
     worker.start(Transfers::new(bus.clone(), signers, checkpoints, Arc::clone(&nodes), settings));
@@ -622,23 +609,23 @@ pub(crate) fn pay(
     connections
 }
 
-/// An institution that can pay: its signers hold keys, and a node takes transactions.
-struct PayingInstitution {
-    custody: Custody,
+/// What a withdrawal needs: running signers, and a node that accepts transactions.
+struct SignersAndNode {
+    cluster: SignerCluster,
     chain: Arc<CoreNode>,
     node: Node,
 }
 
-impl PayingInstitution {
-    async fn found(log: &FaultyLog) -> Self {
+impl SignersAndNode {
+    async fn new(log: &FaultyLog) -> Self {
         let chain = Arc::new(CoreNode::of(LITECOIN));
         let answering = Arc::clone(&chain);
         let node = Node::start(log, move |request| answering.answer(request)).await;
-        Self { custody: Custody::found(log).await, chain, node }
+        Self { cluster: SignerCluster::new(log).await, chain, node }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        pay(&self.custody, LITECOIN, &self.node, bus, worker);
+        pay(&self.cluster, LITECOIN, &self.node, bus, worker);
     }
 
     /// Asserts that one attempt was authorised, signed and submitted, and that its chain has one transaction.
@@ -652,16 +639,16 @@ impl PayingInstitution {
 
 /// An approved transfer.
 pub(crate) struct Payment {
-    payer: PayingInstitution,
+    payer: SignersAndNode,
     transfer: TransferId,
 }
 
 impl Scenario for Payment {
     async fn prepare(log: &FaultyLog) -> Self {
-        let payer = PayingInstitution::found(log).await;
-        let key = payer.custody.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
-        let desk = payer.custody.funded_wallet(key).await;
-        let transfer = payer.custody.house.transfer(&desk, 100_000, 50_000).await;
+        let payer = SignersAndNode::new(log).await;
+        let key = payer.cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
+        let wallet = payer.cluster.funded_wallet(key).await;
+        let transfer = payer.cluster.bus.withdraw(&wallet, 100_000, 50_000).await;
         Self { payer, transfer }
     }
 
@@ -713,27 +700,21 @@ fn a_second_invalid_session_quarantines_the_key() {
 
 /// A wallet that a quorum gives up for another one.
 pub(crate) struct Sweep {
-    payer: PayingInstitution,
+    payer: SignersAndNode,
     key: KeyId,
 }
 
 impl Scenario for Sweep {
     async fn prepare(log: &FaultyLog) -> Self {
-        let payer = PayingInstitution::found(log).await;
-        let keys = payer.custody.keys(Protocol::FrostSecp256k1Tr, 2).await;
-        let old = payer.custody.funded_wallet(keys[0]).await;
-        let successor = payer.custody.wallet(keys[1]).await.wallet;
+        let payer = SignersAndNode::new(log).await;
+        let keys = payer.cluster.keys(Protocol::FrostSecp256k1Tr, 2).await;
+        let old = payer.cluster.funded_wallet(keys[0]).await;
+        let successor = payer.cluster.wallet(keys[1]).await.id;
         let fees_from = old.account;
         let fee_cap = Amount::new(50_000);
         let fee_total = fee_cap;
-        let rotation = Rotation { wallet: old.wallet, successor, fees_from, fee_cap, fee_total };
-        let subject = Subject::Rotate(rotation);
-        let house = &payer.custody.house;
-        let proposal = ProposalId(Uuid::now_v7());
-        let maker = house.maker;
-        let expires_at = clock().plus_seconds(3_600);
-        house.run(Command::Propose { proposal, subject, maker, expires_at }).await;
-        house.approve(proposal).await;
+        let rotation = Rotation { wallet: old.id, successor, fees_from, fee_cap, fee_total };
+        payer.cluster.bus.propose_and_approve(Subject::Rotate(rotation)).await;
         Self { key: keys[0], payer }
     }
 

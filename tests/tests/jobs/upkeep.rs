@@ -1,30 +1,26 @@
 //! The scenario of moves within a wallet, which nobody approves. A client's address holds a token, which the wallet
 //! collects at its own address. First it must send the client's address gas, to pay for the token's move.
 
-use super::custody::Custody;
+use super::Scenario;
+use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::house::House;
 use super::nodes::{ETHEREUM, EvmNode};
 use super::transfers::{Node, pay};
-use super::{Scenario, clock};
 use std::sync::Arc;
 use strongroom_commands::Bus;
 use strongroom_commands::worker::Worker;
-use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_commands_testkit::{BusExt as _, TestWallet};
+use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::Upkeep;
-use strongroom_domain::proposal::Subject;
-use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, ProposalId,
-    Token, WalletId,
-};
-use uuid::Uuid;
+use strongroom_domain::wallet::Tier;
+use strongroom_domain::{AccountId, Address, AddressPath, Amount, Asset, Token, WalletId};
 
 /// What the client's address holds.
 const DEPOSITED: Amount = Amount::new(1_000);
 
 pub(crate) struct Collection {
-    custody: Custody,
+    cluster: SignerCluster,
     chain: Arc<EvmNode>,
     node: Node,
     wallet: WalletId,
@@ -35,37 +31,24 @@ fn token() -> Asset {
 }
 
 /// A quorum admits the token, and lets an account pay for moves.
-async fn admit(house: &House, account: AccountId) {
-    let mut policy = house.bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-    policy.version += 1;
-    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
-    let usdc = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
-    policy.tokens.0.insert(token(), usdc);
-    let cap = Amount::new(2_000_000);
-    let per_day = Amount::new(10_000_000);
-    policy.upkeep.insert(ETHEREUM, Upkeep { account, cap, per_day, node: None });
-    let proposal = ProposalId(Uuid::now_v7());
-    let subject = Subject::PolicyChange(policy);
-    let maker = house.maker;
-    let expires_at = clock().plus_seconds(3_600);
-    house.run(Command::Propose { proposal, subject, maker, expires_at }).await;
-    house.approve(proposal).await;
-    house.run(Command::EnactPolicy { proposal }).await;
+async fn admit(bus: &Bus, account: AccountId) {
+    bus.change_policy(|policy| {
+        let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
+        let usdc = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
+        policy.tokens.0.insert(token(), usdc);
+        let cap = Amount::new(2_000_000);
+        let per_day = Amount::new(10_000_000);
+        policy.upkeep.insert(ETHEREUM, Upkeep { account, cap, per_day, node: None });
+    })
+    .await;
 }
 
 /// Credits a client at an address of their own, which has this number. Returns the address.
-async fn deposit(
-    house: &House,
-    wallet: WalletId,
-    number: u32,
-    amounts: &[(Asset, Amount)],
-) -> Address {
-    let coins = AccountId(Uuid::now_v7());
-    let client = ClientId(Uuid::now_v7());
-    let asset = ETHEREUM.native_asset();
-    let open = Command::OpenAccount { account: coins, client, asset, person: house.maker };
-    house.run(open).await;
-    let address = house.derive(wallet, AddressPath::deposit(number), Some(coins)).await;
+async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Amount)]) -> Address {
+    let coins = bus.open_account(ETHEREUM).await;
+    let client = bus.read(|state| state.accounts[&coins].claim().unwrap().client);
+    let address = bus.derive_address(wallet, AddressPath::deposit(number), Some(coins)).await;
+    let wallet = TestWallet { id: wallet, network: ETHEREUM, account: coins, address };
     for (asset, amount) in amounts {
         let transaction = format!("{number:064x}");
         let (account, place) = if asset.is_native() {
@@ -73,22 +56,10 @@ async fn deposit(
         } else {
             (AccountId::of(client, *asset), format!("{transaction}#0"))
         };
-        let deposit = DepositId::of(ETHEREUM, &place);
-        let seen = DepositSeen {
-            wallet,
-            address: address.clone(),
-            account,
-            asset: *asset,
-            amount: *amount,
-            origin: Origin::Payment,
-            place,
-            block: BlockRef { height: 1, hash: "00".repeat(32) },
-            senders: None,
-        };
-        house.run(Command::SeeDeposit { deposit, seen }).await;
-        house.run(Command::CreditDeposit { deposit, confirmations: 1 }).await;
+        let native = wallet.deposit(place, amount.units());
+        bus.credit(DepositSeen { account, asset: *asset, ..native }).await;
     }
-    address
+    wallet.address
 }
 
 impl Scenario for Collection {
@@ -99,19 +70,19 @@ impl Scenario for Collection {
         let chain = Arc::new(EvmNode::of(ETHEREUM));
         let answering = Arc::clone(&chain);
         let node = Node::start(log, move |request| answering.answer(request)).await;
-        let custody = Custody::found(log).await;
-        let key = custody.keys(Protocol::Dkls23Secp256k1, 1).await[0];
-        let house = &custody.house;
+        let cluster = SignerCluster::new(log).await;
+        let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
+        let bus = &cluster.bus;
         // The wallet's own address, which pays for gas.
-        let home = house.desk(ETHEREUM, key).await;
-        house.deposit(&home, "01".repeat(32), 1_000_000_000).await;
-        admit(house, home.account).await;
-        deposit(house, home.wallet, 1, &[(token(), DEPOSITED)]).await;
-        Self { custody, chain, node, wallet: home.wallet }
+        let home = bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
+        bus.fund(&home, &[1_000_000_000]).await;
+        admit(bus, home.account).await;
+        deposit(bus, home.id, 1, &[(token(), DEPOSITED)]).await;
+        Self { cluster, chain, node, wallet: home.id }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
-        pay(&self.custody, ETHEREUM, &self.node, bus, worker);
+        pay(&self.cluster, ETHEREUM, &self.node, bus, worker);
     }
 
     fn is_complete(&self, bus: &Bus) -> bool {
@@ -148,7 +119,7 @@ impl Scenario for Frozen {
         let amounts = [(ETHEREUM.native_asset(), Amount::new(1_000_000)), (token(), tokens)];
         for number in 2..20 {
             let address =
-                deposit(&collection.custody.house, collection.wallet, number, &amounts).await;
+                deposit(&collection.cluster.bus, collection.wallet, number, &amounts).await;
             collection.chain.freeze(address);
         }
         Self(collection)

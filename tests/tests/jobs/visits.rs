@@ -1,8 +1,7 @@
 //! Offline signers: the jobs wait for custodians, and go on with the answers that these bring.
 
-use super::custody::{Custody, proven_epoch};
+use super::cluster::{SignerCluster, proven_epoch};
 use super::faults::FaultyLog;
-use super::house::Desk;
 use super::nodes::{CoreNode, LITECOIN};
 use super::signers::NewSigner;
 use super::transfers::{Node, pay};
@@ -11,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::{Worker, WorkerHandle};
+use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::charter::{Enrolment, Link, Role};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{LogEntry, Order};
@@ -18,6 +18,7 @@ use strongroom_domain::signer::Visited;
 use strongroom_domain::transfer::ReturnPurpose;
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Command, SignerId, TransferId};
+use strongroom_domain_testkit::names::{KEY_CUSTODIANS, label};
 use strongroom_eventlog::Position;
 use strongroom_sandbox::custodian::console;
 use strongroom_signer::order::{Signer, Visitors};
@@ -25,11 +26,9 @@ use strongroom_signer::visit::{medium, screen::Screen};
 use strongroom_store::ReadLog as _;
 use tempfile::TempDir;
 
-use crate::founding::label;
-
-/// An institution with connected and offline signers, whose jobs are running.
-struct RunningInstitution {
-    custody: Custody,
+/// Air-gapped signers, with the connected signers, node and running jobs that they work with.
+struct AirGappedSite {
+    cluster: SignerCluster,
     log: FaultyLog,
     offline: Vec<Signer>,
     /// The offline signers' ids.
@@ -41,8 +40,8 @@ struct RunningInstitution {
     _running: (Worker, Node, Vec<TempDir>),
 }
 
-impl RunningInstitution {
-    async fn found(names: &[&str]) -> Self {
+impl AirGappedSite {
+    async fn start(names: &[&str]) -> Self {
         let log = FaultyLog::new(&Arc::default());
         let connected = ["signer 1", "signer 2"].map(NewSigner::create);
         let offline: Vec<_> = names.iter().copied().map(NewSigner::create).collect();
@@ -50,35 +49,35 @@ impl RunningInstitution {
             |signer: &NewSigner| Enrolment { link: Link::Offline, ..signer.enrolment() };
         let enrolments: Vec<_> = offline.iter().map(enrolment).collect();
         let ids = enrolments.iter().map(|enrolment| enrolment.id).collect();
-        let custody = Custody::found_with(&log, connected.into(), enrolments).await;
+        let cluster = SignerCluster::with_signers(&log, connected.into(), enrolments).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let (offline, folders) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
         let chain = Arc::new(CoreNode::of(LITECOIN));
         let answering = Arc::clone(&chain);
         let node = Node::start(&log, move |request| answering.answer(request)).await;
-        let mut worker = Worker::new(&custody.house.bus);
-        let signers = pay(&custody, LITECOIN, &node, &custody.house.bus, &mut worker);
+        let mut worker = Worker::new(&cluster.bus);
+        let signers = pay(&cluster, LITECOIN, &node, &cluster.bus, &mut worker);
         let handle = worker.handle();
         let running = (worker, node, folders);
-        Self { custody, log, offline, ids, signers, chain, worker: handle, _running: running }
+        Self { cluster, log, offline, ids, signers, chain, worker: handle, _running: running }
     }
 
     /// Makes a cold wallet with 0.01 coins. All but one of these signers must sign.
-    async fn wallet(&self, participants: Vec<SignerId>) -> Desk {
-        let house = &self.custody.house;
-        let key = house.ceremony(Protocol::MultisigP2tr, participants).await;
+    async fn wallet(&self, participants: Vec<SignerId>) -> TestWallet {
+        let bus = &self.cluster.bus;
+        let key = bus.approve_key(Protocol::MultisigP2tr, participants).await;
         // To create its key, to confirm the descriptor, and to show that the key can sign.
-        assert_eq!(self.visits_until(|| proven_epoch(&house.bus, key) == Some(1)).await, 3);
-        let desk = house.desk_of(LITECOIN, key, Tier::Cold).await;
-        house.deposit(&desk, format!("{}:0", "01".repeat(32)), 1_000_000).await;
-        desk
+        assert_eq!(self.visits_until(|| proven_epoch(bus, key) == Some(1)).await, 3);
+        let wallet = bus.create_wallet(LITECOIN, key, Tier::Cold).await;
+        bus.fund(&wallet, &[1_000_000]).await;
+        wallet
     }
 
     /// Requests a payment whose approval expires before anybody visits the offline signers.
-    async fn expired(&self, desk: &Desk) -> TransferId {
-        let house = &self.custody.house;
-        let transfer = house.transfer(desk, 100_000, 50_000).await;
-        until(&"an attempt", &self.worker, || house.state_of(transfer) == "signing").await;
+    async fn expired(&self, wallet: &TestWallet) -> TransferId {
+        let bus = &self.cluster.bus;
+        let transfer = bus.withdraw(wallet, 100_000, 50_000).await;
+        until(&"an attempt", &self.worker, || bus.state_of(transfer) == "signing").await;
         minute().await;
         advance(Duration::from_mins(10)).await;
         transfer
@@ -89,8 +88,8 @@ impl RunningInstitution {
     async fn visit(&self, seal: &str) {
         let lines = self.medium().await;
         for signer in &self.offline {
-            let visited = self.answers(signer, &lines, seal);
-            self.custody.house.run(Command::RecordVisit(visited)).await;
+            let visited = Self::answers(signer, &lines, seal);
+            self.cluster.bus.run(Command::RecordVisit(visited)).await;
         }
         self.signers.visited();
     }
@@ -104,18 +103,14 @@ impl RunningInstitution {
             .map(|record| LogEntry { entry: text(&record.bytes), payload: text(&record.payload) });
         let orders = [
             Order::Extend { entries: entries.collect(), signed_head: None },
-            Order::Checkpoint { checkpoint: self.custody.checkpoint() },
+            Order::Checkpoint { checkpoint: self.cluster.checkpoint() },
         ];
         orders.map(|order| serde_json::to_string(&order).unwrap() + "\n").concat()
     }
 
-    fn answers(&self, signer: &Signer, lines: &str, seal: &str) -> Visited {
+    fn answers(signer: &Signer, lines: &str, seal: &str) -> Visited {
         medium::read(signer, lines.as_bytes()).unwrap();
-        let custodians = self.custody.house.bus.read(|state| {
-            let people = state.charter.in_force().unwrap().people.values();
-            let custodians = people.filter(|person| person.roles.contains(&Role::KeyCustodian));
-            custodians.map(|person| person.id).collect()
-        });
+        let custodians = KEY_CUSTODIANS.into();
         let (mut input, mut out) = console();
         let visitors = Visitors { custodians, seal: label(seal) };
         signer.visit(visitors, &mut Screen::new(&mut input, &mut out)).unwrap()
@@ -124,12 +119,12 @@ impl RunningInstitution {
     /// Visits all offline signers whenever a job has raised an alarm for custodians, until
     /// something holds. Returns how often.
     async fn visits_until(&self, holds: impl Fn() -> bool) -> usize {
-        let bus = &self.custody.house.bus;
+        let bus = &self.cluster.bus;
         let is_awaited =
             || self.worker.alarms().values().any(|open| open.alarm.role == Role::KeyCustodian);
         let mut visits = 0;
         loop {
-            let is_due = || holds() || (is_awaited() && self.custody.is_covered(bus));
+            let is_due = || holds() || (is_awaited() && self.cluster.is_covered(bus));
             until(&"a visit", &self.worker, is_due).await;
             if holds() {
                 return visits;
@@ -151,21 +146,21 @@ async fn minute() {
 #[test]
 fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
     simulate(async {
-        let site = RunningInstitution::found(&["zurich", "geneva"]).await;
+        let site = AirGappedSite::start(&["zurich", "geneva"]).await;
         // Two of three must sign. The second connected signer is only a witness: the key needs two.
-        let participants = [&site.custody.signers()[..1], &site.ids[..]].concat();
-        let house = &site.custody.house;
-        let desk = site.wallet(participants).await;
-        let transfer = house.transfer(&desk, 100_000, 50_000).await;
-        assert_eq!(site.visits_until(|| house.state_of(transfer) == "confirmed").await, 1);
+        let participants = [&site.cluster.signers()[..1], &site.ids[..]].concat();
+        let bus = &site.cluster.bus;
+        let wallet = site.wallet(participants).await;
+        let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
+        assert_eq!(site.visits_until(|| bus.state_of(transfer) == "confirmed").await, 1);
         assert_eq!(site.chain.count(), 1);
         // The connected signer has signed the next one, so only a cancellation on the chain frees its UTXOs.
-        let late = site.expired(&desk).await;
+        let late = site.expired(&wallet).await;
         site.visits_until(|| site.chain.count() == 2).await;
-        let returns = house.bus.read(|state| state.transfers[&late].attempts().unwrap().returns);
+        let returns = bus.read(|state| state.transfers[&late].attempts().unwrap().returns);
         assert_eq!(returns, Some(ReturnPurpose::Cancellation));
         // Somebody has opened the bag with the seed words.
-        until(&"a checkpoint", &site.worker, || site.custody.is_covered(&house.bus)).await;
+        until(&"a checkpoint", &site.worker, || site.cluster.is_covered(bus)).await;
         site.visit("2").await;
         let is_told = || site.worker.alarms().values().any(|open| open.alarm.role == Role::Officer);
         until(&"an alarm", &site.worker, is_told).await;
@@ -175,13 +170,13 @@ fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
 #[test]
 fn an_unsigned_expired_payment_ends_at_the_next_visits() {
     simulate(async {
-        let site = RunningInstitution::found(&["zurich", "geneva", "oslo"]).await;
-        let house = &site.custody.house;
-        let desk = site.wallet(site.ids.clone()).await;
-        let transfer = site.expired(&desk).await;
-        assert_eq!(site.visits_until(|| house.state_of(transfer) == "failed").await, 1);
-        let free = house.bus.read(|state| {
-            state.wallets[&desk.wallet].holding().unwrap().funds.free(LITECOIN.native_asset())
+        let site = AirGappedSite::start(&["zurich", "geneva", "oslo"]).await;
+        let bus = &site.cluster.bus;
+        let wallet = site.wallet(site.ids.clone()).await;
+        let transfer = site.expired(&wallet).await;
+        assert_eq!(site.visits_until(|| bus.state_of(transfer) == "failed").await, 1);
+        let free = bus.read(|state| {
+            state.wallets[&wallet.id].holding().unwrap().funds.free(LITECOIN.native_asset())
         });
         assert_eq!((free.units(), site.chain.count()), (1_000_000, 0));
     });

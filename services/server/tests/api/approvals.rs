@@ -5,20 +5,20 @@ use serde_json::json;
 use strongroom_cli::{Approve, Say, UserConfigFile};
 use strongroom_domain::charter::Role;
 
-use crate::house::{House, Running, payment, person};
+use crate::home::{Running, ServerHome, payment, person};
 
-async fn request_payment(house: &House, server: &Running, maker: &str) -> String {
-    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
-    let response = server.post(&house.token(maker), "/transactions", "asked", &body).await;
+async fn request_payment(home: &ServerHome, server: &Running, maker: &str) -> String {
+    let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
+    let response = server.post(&home.token(maker), "/transactions", "asked", &body).await;
     response.text("proposal")
 }
 
 /// Ada's answer by the command line.
-fn approval_by_ada(house: &House, server: &Running, proposal: &str) -> Approve {
+fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Approve {
     Approve {
         proposals: vec![proposal.parse().unwrap()],
         waiting: false,
-        config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
+        config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
         decline: false,
         yes: true,
         follow: false,
@@ -28,14 +28,14 @@ fn approval_by_ada(house: &House, server: &Running, proposal: &str) -> Approve {
 
 #[tokio::test]
 async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "asked", &body).await;
     let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
     assert_eq!(server.post(&ian, &cancel, "cancelled", &json!({})).await.status, 200);
-    let late = approval_by_ada(&house, &server, &response.text("proposal"));
+    let late = approval_by_ada(&home, &server, &response.text("proposal"));
     let error = late.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(error.starts_with("not signed: the proposal is cancelled"), "{error}");
     server.stop().await;
@@ -43,20 +43,20 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
 
 #[tokio::test]
 async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
-    let house = House::new();
-    let server = house.serve().await;
-    let proposal = request_payment(&house, &server, "ian").await;
-    let approve = approval_by_ada(&house, &server, &proposal);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let proposal = request_payment(&home, &server, "ian").await;
+    let approve = approval_by_ada(&home, &server, &proposal);
     let mut out = Vec::new();
     approve.answer(&mut Say::to(&mut out)).await.unwrap();
     let out = String::from_utf8(out).unwrap();
     assert!(out.starts_with("Strongroom approval statement, version 1\n"), "{out}");
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
     assert!(out.contains("Known as:     exchange"), "{out}");
-    let shown = server.get(&house.token("ada"), &format!("/approvals/{proposal}")).await;
+    let shown = server.get(&home.token("ada"), &format!("/approvals/{proposal}")).await;
     let answers = shown.body["proposal"]["answers"].as_array().unwrap();
     assert_eq!(answers.len(), 1);
-    assert_eq!(answers[0]["approver"], "00000000-0000-4000-8000-000000000001");
+    assert_eq!(answers[0]["approver"], person("ada").to_string());
     // If the response was lost, a repetition says that the answer is recorded.
     let again = approve.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(again.contains("rule already-answered"), "{again}");
@@ -65,37 +65,37 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
 
 #[tokio::test]
 async fn the_maker_an_outsider_and_a_wrong_signature_do_not_count() {
-    let house = House::new();
-    let server = house.serve().await;
-    let proposal = request_payment(&house, &server, "cyd").await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let proposal = request_payment(&home, &server, "cyd").await;
     let path = format!("/approvals/{proposal}");
-    let own = server.signed(&house, "cyd", &proposal).await;
-    let maker = server.post(&house.token("cyd"), &path, "a", &own).await;
+    let own = server.signed(&home, "cyd", &proposal).await;
+    let maker = server.post(&home.token("cyd"), &path, "a", &own).await;
     maker.is_problem(403, "refused/maker-checker");
     // Another person's signature under one's own token.
-    let bobs = server.signed(&house, "bob", &proposal).await;
-    let borrowed = server.post(&house.token("ada"), &path, "a", &bobs).await;
+    let bobs = server.signed(&home, "bob", &proposal).await;
+    let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;
     borrowed.is_problem(422, "refused/approval-key-unknown");
     let mut declined = bobs.clone();
     declined["answer"] = "decline".into();
-    let turned = server.post(&house.token("bob"), &path, "a", &declined).await;
+    let turned = server.post(&home.token("bob"), &path, "a", &declined).await;
     turned.is_problem(422, "refused/approval-signature");
-    assert_eq!(server.post(&house.token("bob"), &path, "b", &bobs).await.status, 200);
-    let twice = server.post(&house.token("bob"), &path, "c", &bobs).await;
+    assert_eq!(server.post(&home.token("bob"), &path, "b", &bobs).await.status, 200);
+    let twice = server.post(&home.token("bob"), &path, "c", &bobs).await;
     twice.is_problem(422, "refused/already-answered");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn statements_are_given_for_open_proposals_and_for_each_answer() {
-    let house = House::new();
-    let server = house.serve().await;
-    let proposal = request_payment(&house, &server, "ian").await;
-    let bob = house.token("bob");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let proposal = request_payment(&home, &server, "ian").await;
+    let bob = home.token("bob");
     let path = format!("/approvals/{proposal}");
     let declining = server.get(&bob, &format!("{path}?answer=decline")).await;
     assert!(declining.text("statement").contains("\nDECLINE the following."));
-    let ada = "00000000-0000-4000-8000-000000000001";
+    let ada = person("ada");
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
     assert!(for_ada.text("statement").contains(&format!("I, approver {ada},")));
     let waiting = server.get(&bob, "/approvals").await;
@@ -103,7 +103,7 @@ async fn statements_are_given_for_open_proposals_and_for_each_answer() {
     let shown = server.get(&bob, &path).await;
     let id = shown.body["proposal"]["subject"]["transfer"]["intent"]["transfer"].clone();
     let cancel = format!("/transactions/{}/cancel", id.as_str().unwrap());
-    let ian = house.token("ian");
+    let ian = home.token("ian");
     assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
     let closed = server.get(&bob, &path).await;
     assert!(closed.body["statement"].is_null());
@@ -115,10 +115,10 @@ async fn statements_are_given_for_open_proposals_and_for_each_answer() {
 
 #[tokio::test]
 async fn one_route_opens_proposals_of_different_kinds() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let label = json!({ "labelled": format!("wallet-{}", house.wallet), "label": "Reserve" });
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let label = json!({ "labelled": format!("wallet-{}", home.wallet), "label": "Reserve" });
     let rights = json!({ "person": person("ian"), "roles": ["officer"], "groups": [] });
     for (kind, question) in [
         ("prove-reserves", json!({})),
@@ -133,16 +133,16 @@ async fn one_route_opens_proposals_of_different_kinds() {
         assert_eq!((&shown["kind"], &shown["subject"][kind]), (&json!(kind), &question));
     }
     // Transfers have a route of their own.
-    let body = json!({ "subject": { "abandon": { "transfer": house.wallet } } });
+    let body = json!({ "subject": { "abandon": { "transfer": home.wallet } } });
     server.post(&ian, "/proposals", "abandon", &body).await.is_problem(400, "malformed");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn the_address_of_a_withheld_deposit_can_have_its_usual_form() {
-    let house = House::new();
-    let officer = house.token_as(Role::Compliance);
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let officer = home.token_as(Role::Compliance);
+    let server = home.serve().await;
     let deposits = server.get(&officer, "/deposits").await;
     let propose = async |to: &str| {
         let question = json!({
@@ -154,7 +154,7 @@ async fn the_address_of_a_withheld_deposit_can_have_its_usual_form() {
     };
     propose("rltc1wrong").await.is_problem(422, "refused/address-invalid");
     // The address is accepted. But the client has the money already.
-    let refused = propose(&house.stranger.as_str().to_uppercase()).await;
+    let refused = propose(&home.stranger.as_str().to_uppercase()).await;
     refused.is_problem(422, "refused/deposit-state");
     server.stop().await;
 }

@@ -5,14 +5,14 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::house::{House, Running, payment};
+use crate::home::{Running, ServerHome, payment, person};
 
 /// Nothing has this id.
 const ID: &str = "00000000-0000-7000-8000-00000000ffff";
 
 /// Some mutations with valid arguments.
-fn mutations(house: &House) -> Vec<(&'static str, String)> {
-    let pay = payment(house.account, house.wallet, 5000, &house.allowed);
+fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
+    let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let pay = format!(
         "requestTransfer(idempotencyKey: \"k\", account: {}, wallet: {}, asset: {}, amount: {}, \
          destination: {}, feeCap: {}) {{ transaction }}",
@@ -30,7 +30,7 @@ fn mutations(house: &House) -> Vec<(&'static str, String)> {
     let wallet = format!(
         "createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", key: \"{}\") \
          {{ wallet }}",
-        house.free_key
+        home.free_key
     );
     vec![("requestTransfer", pay), ("answerProposal", answer), ("createWallet", wallet)]
 }
@@ -42,14 +42,14 @@ fn rules(answer: &Value) -> Vec<&str> {
 
 #[tokio::test]
 async fn no_mutation_works_without_the_right_role() {
-    let house = House::new();
-    let server = house.serve().await;
-    let head = server.get(&house.token("eve"), "/log/head").await.body;
-    for (name, mutation) in &mutations(&house) {
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let head = server.get(&home.token("eve"), "/log/head").await.body;
+    for (name, mutation) in &mutations(&home) {
         // The auditor only reads, the approver can't request, and the initiator can't answer.
         let other = if *name == "answerProposal" { "ian" } else { "bob" };
         for person in ["eve", other] {
-            let token = house.token(person);
+            let token = home.token(person);
             let once = server.graphql(&token, &format!("mutation {{ {mutation} }}")).await;
             assert_eq!(rules(&once), ["role-missing"], "{person} {name}: {once}");
             // Under misleading aliases, and several at once.
@@ -63,16 +63,16 @@ async fn no_mutation_works_without_the_right_role() {
             assert_eq!(rules(&inside), ["role-missing"], "{inside}");
         }
     }
-    assert_eq!(server.get(&house.token("eve"), "/log/head").await.body, head);
+    assert_eq!(server.get(&home.token("eve"), "/log/head").await.body, head);
     server.stop().await;
 }
 
 /// The other fields still work.
 #[tokio::test]
 async fn a_refused_field_is_refused_under_every_alias() {
-    let house = House::new();
-    let server = house.serve().await;
-    let (token, _) = token_for_one_client(&house, &server).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let (token, _) = token_for_one_client(&home, &server).await;
     let query = "{ me { person } a: balances { asset } b: balances { asset } }";
     let answer = server.graphql(&token, query).await;
     assert_eq!(rules(&answer), ["role-missing", "role-missing"], "{answer}");
@@ -84,9 +84,9 @@ async fn a_refused_field_is_refused_under_every_alias() {
 
 #[tokio::test]
 async fn batches_and_floods_of_aliases_are_refused() {
-    let house = House::new();
-    let server = house.serve().await;
-    let bearer = format!("Bearer {}", house.token("eve"));
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let bearer = format!("Bearer {}", home.token("eve"));
     let headers = [("authorization", bearer.as_str())];
     let batch = json!([{ "query": "{ me { person } }" }, { "query": "{ me { person } }" }]);
     let answer = server.send("POST", "/graphql", &headers, batch.to_string()).await;
@@ -95,10 +95,10 @@ async fn batches_and_floods_of_aliases_are_refused() {
         let fields: Vec<_> = (0..count).map(|n| format!("a{n}: {field}")).collect();
         format!("{{ {} }}", fields.join(" "))
     };
-    let few = server.graphql(&house.token("eve"), &flood("logHead { position }", 8)).await;
+    let few = server.graphql(&home.token("eve"), &flood("logHead { position }", 8)).await;
     assert!(few["errors"].is_null(), "{few}");
     for (field, count) in [("logHead { position }", 33), ("__typename", 600)] {
-        let many = server.graphql(&house.token("eve"), &flood(field, count)).await;
+        let many = server.graphql(&home.token("eve"), &flood(field, count)).await;
         let message = many["errors"][0]["message"].as_str().unwrap().to_owned();
         assert!(message.contains("at most"), "{many}");
     }
@@ -109,19 +109,19 @@ async fn batches_and_floods_of_aliases_are_refused() {
         let _ = write!(bomb, " fragment F{n} on Query {{ ...F{next} ...F{next} }}");
     }
     bomb.push_str(" fragment F12 on Query { a: logHead { position } b: logHead { position } }");
-    let answer = server.graphql(&house.token("eve"), &bomb).await;
+    let answer = server.graphql(&home.token("eve"), &bomb).await;
     assert!(answer["errors"].is_array(), "{answer}");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn internal_fields_are_refused_and_not_ignored() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let mut pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let mut pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let extra = [
-        ("maker", json!("00000000-0000-4000-8000-000000000001")),
+        ("maker", json!(person("ada"))),
         ("proposal", json!(ID)),
         ("state", json!("approved")),
         ("quorum", json!([])),
@@ -138,7 +138,7 @@ async fn internal_fields_are_refused_and_not_ignored() {
     let unknown = format!(
         "mutation {{ createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", \
          key: \"{}\", by: \"{ID}\") {{ wallet }} }}",
-        house.free_key
+        home.free_key
     );
     let answer = server.graphql(&ian, &unknown).await;
     assert!(answer["errors"].is_array() && answer["data"].is_null(), "{answer}");
@@ -146,30 +146,30 @@ async fn internal_fields_are_refused_and_not_ignored() {
 }
 
 /// Returns an initiator's token for one client, and this client's account.
-pub(crate) async fn token_for_one_client(house: &House, server: &Running) -> (String, String) {
+pub(crate) async fn token_for_one_client(home: &ServerHome, server: &Running) -> (String, String) {
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let opened = server.post(&house.token("ian"), "/accounts", "of-another", &body).await;
+    let opened = server.post(&home.token("ian"), "/accounts", "of-another", &body).await;
     let client = opened.text("client");
     let account = opened.text("account");
-    let out = house.path("limited.token");
+    let out = home.path("limited.token");
     let out = out.to_str().unwrap();
-    let ian = ["--person", "00000000-0000-4000-8000-000000000004", "--role", "initiator"];
+    let ian = ["--person", &person("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &client, "--out", out];
-    house.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
+    home.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
     (std::fs::read_to_string(out).unwrap().trim().to_owned(), account)
 }
 
 #[tokio::test]
 async fn a_token_for_one_client_finds_nothing_of_another() {
-    let house = House::new();
-    let server = house.serve().await;
-    let (token, own) = token_for_one_client(&house, &server).await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let (token, own) = token_for_one_client(&home, &server).await;
+    let ian = home.token("ian");
     // A payment of the other client.
-    let pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "p", &pay).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let other = house.account.to_string();
+    let other = home.account.to_string();
     let transaction = response.text("transaction");
     // Lists contain the client's own account, and nothing of others.
     assert_eq!(server.get(&token, &format!("/accounts/{own}")).await.status, 200);
@@ -202,7 +202,7 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     server.post(&token, "/transactions", "q", &pay).await.is_problem(404, "not-found");
     // Not even with the Idempotency-Key of the other client's request.
     server.post(&token, "/transactions", "p", &pay).await.is_problem(404, "not-found");
-    let derive = format!("/wallets/{}/addresses", house.wallet);
+    let derive = format!("/wallets/{}/addresses", home.wallet);
     let body = json!({ "account": other });
     server.post(&token, &derive, "d", &body).await.is_problem(404, "not-found");
     let open = json!({ "asset": "litecoin-regtest/ltc" });
@@ -231,10 +231,10 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
 /// A page names a next one only if there are more.
 #[tokio::test]
 async fn a_token_for_one_client_gets_full_pages() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let (token, first) = token_for_one_client(&house, &server).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let (token, first) = token_for_one_client(&home, &server).await;
     let client =
         server.get(&token, &format!("/accounts/{first}")).await.body["account"]["client"].clone();
     let mut own = vec![json!(first)];

@@ -6,14 +6,14 @@ use std::path::Path;
 use strongroom_api::config::Config;
 use strongroom_server::Server;
 
-use crate::house::{House, admin, cli, key_config};
+use crate::home::{ServerHome, admin, cli, key_config, person};
 
 #[tokio::test]
 async fn the_log_begins_with_what_founding_printed() {
-    let house = House::new();
-    let server = house.serve().await;
-    let charter = server.get(&house.token("eve"), "/charter").await;
-    assert_eq!(charter.text("genesis"), house.genesis);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let charter = server.get(&home.token("eve"), "/charter").await;
+    assert_eq!(charter.text("genesis"), home.genesis);
     assert_eq!(charter.body["charter"]["name"], "test-house");
     assert_eq!(charter.body["edition"], strongroom_domain::charter::NEWEST_EDITION);
     assert_eq!(charter.body["charter"]["people"].as_array().unwrap().len(), 6);
@@ -24,8 +24,8 @@ async fn the_log_begins_with_what_founding_printed() {
 
 #[test]
 fn a_log_can_be_founded_only_once() {
-    let house = House::new();
-    let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let signatures = ["ada.signature", "bob.signature", "cyd.signature"].map(path);
     let config = path("founding.toml");
     let draft = path("draft.json");
@@ -38,15 +38,15 @@ fn a_log_can_be_founded_only_once() {
 /// It can be read first.
 #[test]
 fn only_its_people_can_sign_the_founding_statement() {
-    let house = House::new();
-    let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let shown = admin(&["charter", "show", &path("draft.json")]).unwrap();
     let shown = shown.as_str().unwrap();
     assert!(shown.starts_with("Strongroom founding statement, version 1\n"));
     assert!(shown.contains("key ceremonies needs 2 of board"));
     let public = cli(&["key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
-    let bob = key_config(&house.path(""), "bob");
+    let bob = key_config(&home.path(""), "bob");
     let command = ["charter", "sign", &path("draft.json"), "--yes", "--config", &bob];
     let refused = cli(&[&command[..], &["--out", &path("forged")]].concat());
     assert!(refused.unwrap_err().to_string().contains("approval-key-unknown"));
@@ -55,10 +55,10 @@ fn only_its_people_can_sign_the_founding_statement() {
 #[test]
 fn a_passphrase_that_others_can_read_is_refused() {
     use std::os::unix::fs::PermissionsExt as _;
-    let house = House::new();
-    let file = house.path("passphrase");
+    let home = ServerHome::new();
+    let file = home.path("passphrase");
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).unwrap();
-    let out = house.path("other");
+    let out = home.path("other");
     let file = file.to_str().unwrap().to_owned();
     let out = out.to_str().unwrap();
     let refused = cli(&["key", "new", "--out", out, "--passphrase-file", &file]).unwrap_err();
@@ -73,49 +73,49 @@ async fn refusal(config: &Path) -> String {
 #[tokio::test]
 async fn a_server_does_not_start_if_others_can_read_its_data() {
     use std::os::unix::fs::PermissionsExt as _;
-    let house = House::new();
+    let home = ServerHome::new();
     let open = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(house.path("data"), open).unwrap();
-    let refused = refusal(&house.configured("")).await;
+    std::fs::set_permissions(home.path("data"), open).unwrap();
+    let refused = refusal(&home.configured("")).await;
     assert!(refused.contains("mode 0755") && refused.contains("chmod 700"), "{refused}");
 }
 
 #[test]
 fn a_token_gives_only_roles_that_the_charter_gives() {
     use std::os::unix::fs::PermissionsExt as _;
-    let house = House::new();
-    let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let issue = |person: &str, role: &str, out: &str| {
-        house.say_token("issue", &["--person", person, "--role", role, "--out", &path(out)])
+        home.say_token("issue", &["--person", person, "--role", role, "--out", &path(out)])
     };
-    let ian = "00000000-0000-4000-8000-000000000004";
+    let ian = &person("ian").to_string();
     let refused = issue(ian, "approver", "a").unwrap_err();
     assert!(refused.to_string().contains("role-missing"), "{refused}");
     assert!(issue("00000000-0000-4000-8000-00000000ffff", "auditor", "b").is_err());
-    assert!(!house.path("a").exists(), "a refused command leaves no file");
+    assert!(!home.path("a").exists(), "a refused command leaves no file");
     issue(ian, "initiator", "c").unwrap();
     let mode = std::fs::metadata(path("c")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     // An existing file isn't overwritten, and no token is created that nobody gets.
     assert!(issue(ian, "initiator", "c").is_err());
-    let listed = house.say_token("list", &[]).unwrap();
+    let listed = home.say_token("list", &[]).unwrap();
     let listed = listed.as_array().unwrap();
     let in_force = listed.iter().filter(|token| token["revoked_at"].is_null()).count();
     // Each of the six people had one before.
     assert_eq!((listed.len(), in_force), (7, 7));
     std::fs::rename(path("data/log.db"), path("elsewhere.db")).unwrap();
-    let refused = house.say_token("list", &[]).unwrap_err();
+    let refused = home.say_token("list", &[]).unwrap_err();
     assert!(refused.to_string().contains("[log_store]"), "{refused}");
 }
 
 #[tokio::test]
 async fn a_missing_charter_or_an_unknown_setting_prevents_the_start() {
-    let house = House::new();
-    std::fs::remove_file(house.path("data/log.db")).unwrap();
+    let home = ServerHome::new();
+    std::fs::remove_file(home.path("data/log.db")).unwrap();
     for leftover in ["data/log.db-wal", "data/log.db-shm"] {
-        let _ = std::fs::remove_file(house.path(leftover));
+        let _ = std::fs::remove_file(home.path(leftover));
     }
-    let file = house.path("strongroom.toml");
+    let file = home.path("strongroom.toml");
     let text = "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n";
     std::fs::write(&file, text).unwrap();
     let refused = refusal(&file).await;
@@ -126,9 +126,9 @@ async fn a_missing_charter_or_an_unknown_setting_prevents_the_start() {
 
 #[tokio::test]
 async fn a_server_that_cannot_write_in_its_data_directory_says_so() {
-    let house = House::new();
+    let home = ServerHome::new();
     // The server writes a file `room` at its start, to see whether the disk has room.
-    std::fs::create_dir_all(house.path("data/room/taken")).unwrap();
-    let refused = refusal(&house.configured("")).await;
+    std::fs::create_dir_all(home.path("data/room/taken")).unwrap();
+    let refused = refusal(&home.configured("")).await;
     assert!(refused.starts_with("cannot put in place"), "{refused}");
 }

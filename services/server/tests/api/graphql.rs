@@ -1,7 +1,7 @@
 //! GraphQL: the same reads and refusals as REST, limits, and events as they happen. Ian asks for payments, Bob approves
 //! them, and Eve is an auditor, who only reads.
 
-use crate::house::{House, Running, payment, person};
+use crate::home::{Running, ServerHome, payment, person};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -12,24 +12,24 @@ use tokio_tungstenite::{
 
 #[tokio::test]
 async fn reads_and_mutations_are_those_of_rest() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     let query = format!(
         "{{ me {{ roles }} wallet(id: \"{}\") {{ wallet {{ network }} addresses {{ path }} }}
             account(id: \"{}\") {{ account {{ available }} }} balances {{ balanced }}
             charter {{ genesis }} policy {{ version }} logHead {{ position }}
             keys(limit: 5) {{ items {{ state }} }} approvals {{ items {{ proposal }} }} }}",
-        house.wallet, house.account
+        home.wallet, home.account
     );
     let answer = server.graphql(&eve, &query).await;
     assert!(answer["errors"].is_null(), "{answer}");
     assert_eq!(answer["data"]["account"]["account"]["available"], "100000000");
-    assert_eq!(answer["data"]["charter"]["genesis"], house.genesis);
+    assert_eq!(answer["data"]["charter"]["genesis"], home.genesis);
     assert_eq!(answer["data"]["keys"]["items"].as_array().unwrap().len(), 3);
     let pay = |to| {
-        let request = payment(house.account, house.wallet, 5000, to);
+        let request = payment(home.account, home.wallet, 5000, to);
         format!(
             "mutation {{ requestTransfer(idempotencyKey: \"{to}\", account: {}, wallet: {}, \
              asset: {}, amount: {}, destination: {}, feeCap: {}) {{ transaction proposal }} }}",
@@ -41,28 +41,28 @@ async fn reads_and_mutations_are_those_of_rest() {
             request["fee_cap"]
         )
     };
-    let response = server.graphql(&ian, &pay(&house.allowed)).await;
+    let response = server.graphql(&ian, &pay(&home.allowed)).await;
     assert!(response["errors"].is_null(), "{response}");
-    assert_eq!(server.graphql(&ian, &pay(&house.allowed)).await, response);
-    let refused = server.graphql(&ian, &pay(&house.stranger)).await;
+    assert_eq!(server.graphql(&ian, &pay(&home.allowed)).await, response);
+    let refused = server.graphql(&ian, &pay(&home.stranger)).await;
     let extensions = &refused["errors"][0]["extensions"];
     assert_eq!(extensions["rule"], "destination-allowlist", "{refused}");
     assert_eq!(extensions["status"], 422);
-    let wrong = server.graphql(&eve, &pay(&house.allowed)).await;
+    let wrong = server.graphql(&eve, &pay(&home.allowed)).await;
     assert_eq!(wrong["errors"][0]["extensions"]["rule"], "role-missing", "{wrong}");
     let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
-    let signed = server.signed(&house, "bob", proposal).await;
+    let signed = server.signed(&home, "bob", proposal).await;
     let answer = format!(
         "mutation {{ answerProposal(idempotencyKey: \"a\", proposal: \"{proposal}\", \
          answer: \"approve\", key: {}, signature: {}) {{ quorumReached }} }}",
         signed["key"], signed["signature"]
     );
-    let answered = server.graphql(&house.token("bob"), &answer).await;
+    let answered = server.graphql(&home.token("bob"), &answer).await;
     assert_eq!(answered["data"]["answerProposal"]["quorumReached"], false, "{answered}");
     let create = format!(
         "mutation {{ createWallet(idempotencyKey: \"w\", network: \"litecoin-regtest\", \
          key: \"{}\") {{ wallet }} }}",
-        house.free_key
+        home.free_key
     );
     let created = server.graphql(&ian, &create).await;
     assert!(created["data"]["createWallet"]["wallet"].is_string(), "{created}");
@@ -71,21 +71,21 @@ async fn reads_and_mutations_are_those_of_rest() {
 
 #[tokio::test]
 async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let request = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let request = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "t", &request).await;
-    let account = server.get(&ian, &format!("/accounts/{}", house.account)).await;
+    let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     let query = format!(
         "{{ accounts(client: {}, limit: 5) {{ items {{ account transactions(limit: 5) {{ items {{ \
          transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ statement }} }} }} }} }} }}",
         account.body["account"]["client"]
     );
-    let answer = server.graphql(&house.token("eve"), &query).await;
+    let answer = server.graphql(&home.token("eve"), &query).await;
     assert!(answer["errors"].is_null(), "{answer}");
     let found_account = &answer["data"]["accounts"]["items"][0];
-    assert_eq!(found_account["account"], json!(house.account));
+    assert_eq!(found_account["account"], json!(home.account));
     let transfer = &found_account["transactions"]["items"][0];
     assert_eq!(transfer["transaction"], response.body["transaction"], "{answer}");
     assert_eq!(transfer["walletDetails"]["wallet"]["network"], "litecoin-regtest");
@@ -95,10 +95,10 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
 
 #[tokio::test]
 async fn queries_that_are_too_deep_or_too_wide_are_refused() {
-    let house = House::new();
+    let home = ServerHome::new();
     let limits = "[limits]\ngraphql_depth = 3\ngraphql_complexity = 50\n";
-    let server = house.serve_with(limits).await;
-    let eve = house.token("eve");
+    let server = home.serve_with(limits).await;
+    let eve = home.token("eve");
     let deep = "{ transactions(limit: 1) { items { maker } } }";
     assert!(server.graphql(&eve, deep).await["errors"].is_null());
     let deeper = "{ wallets(limit: 1) { items { custody { debits } } } }";
@@ -150,9 +150,9 @@ async fn subscribe(server: &Running, token: &str) -> Socket {
 
 #[tokio::test]
 async fn a_subscription_ends_when_its_caller_loses_the_role() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let mut socket = subscribe(&server, &ian).await;
     // Ian stays in the charter, so his token is still valid. But it doesn't have his new role.
     let rights = json!({ "person": person("ian"), "roles": ["auditor"], "groups": [] });
@@ -160,9 +160,9 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");
     let mut changed_at = 0;
     for name in ["bob", "cyd"] {
-        let signed = server.signed(&house, name, &proposal).await;
+        let signed = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        let answered = server.post(&house.token(name), &path, "a", &signed).await;
+        let answered = server.post(&home.token(name), &path, "a", &signed).await;
         changed_at = answered.body["position"].as_u64().unwrap();
     }
     let mut message = next(&mut socket).await;
@@ -177,9 +177,9 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
 
 #[tokio::test]
 async fn durable_events_are_pushed_to_callers_with_a_token() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let mut stranger = connect(&server).await;
     send(&mut stranger, json!({ "type": "connection_init" })).await;
     let refused = stranger.next().await.unwrap().unwrap();
@@ -192,8 +192,8 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
     assert!(payload.contains("account.opened"), "{payload}");
     // Once the token is revoked, the connection gets no more events and no answers.
     let me = server.get(&ian, "/me").await;
-    house.say_token("revoke", &[&me.text("token")]).unwrap();
-    server.post(&house.token("cyd"), "/accounts", "k", &body).await;
+    home.say_token("revoke", &[&me.text("token")]).unwrap();
+    server.post(&home.token("cyd"), "/accounts", "k", &body).await;
     let third = next(&mut socket).await;
     assert!(third["payload"]["data"].is_null(), "{third}");
     drop(socket);
@@ -203,8 +203,8 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
 
 #[tokio::test]
 async fn no_page_loads_a_script_from_elsewhere() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     assert_eq!(reqwest::get(format!("{}/graphiql", server.url)).await.unwrap().status(), 404);
     for path in ["/", "/sign-in", "/enrol"] {
         let page = reqwest::get(format!("{}{path}", server.url)).await.unwrap();
@@ -217,15 +217,15 @@ async fn no_page_loads_a_script_from_elsewhere() {
 
 #[tokio::test]
 async fn the_schema_can_be_read_with_the_default_limits() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     // Tools ask this deeply.
     let kind = "ofType { kind name ".repeat(9) + &"}".repeat(9);
     let query = format!(
         "{{ __schema {{ queryType {{ name }} types {{ name fields(includeDeprecated: true) {{ name \
          args {{ name type {{ kind name {kind} }} }} type {{ kind name {kind} }} }} }} }} }}"
     );
-    let answer = server.graphql(&house.token("eve"), &query).await;
+    let answer = server.graphql(&home.token("eve"), &query).await;
     assert!(answer["errors"].is_null(), "{answer}");
     server.stop().await;
 }

@@ -8,7 +8,7 @@ use strongroom_api::config::Config;
 use strongroom_cli::Say;
 use strongroom_server::ServerArguments;
 
-use crate::house::{House, PEOPLE, TestClock, admin};
+use crate::home::{PEOPLE, ServerHome, TestClock, admin, person};
 
 /// The output of `strongroom-server check`, which fails because no server runs.
 fn check(config: &str) -> String {
@@ -20,26 +20,26 @@ fn check(config: &str) -> String {
 
 #[test]
 fn check_warns_about_each_weakening() {
-    let house = House::new();
-    let output = check(&house.server_config());
+    let home = ServerHome::new();
+    let output = check(&home.server_config());
     for subject in ["reconciliation", "passphrase", "API tokens", "alerts", "controls"] {
         assert!(output.contains(&format!("warning  {subject}:")), "{subject}: {output}");
     }
     assert_eq!(output.matches("never expires").count(), PEOPLE.len(), "{output}");
-    let config = house.configured(&format!("[reconciliation]\nowner = \"{}\"\n", PEOPLE[0].1));
+    let config = home.configured(&format!("[reconciliation]\nowner = \"{}\"\n", person("ada")));
     let output = check(config.to_str().unwrap());
     assert!(output.contains("ok       reconciliation:"), "{output}");
 }
 
 #[test]
 fn setup_turns_reconciliation_on_and_requires_an_observer() {
-    let house = House::new();
-    let path = |name: &str| house.path(name).display().to_string();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).display().to_string();
     fs::create_dir(path("cards")).unwrap();
     let read = |name| serde_json::from_slice::<serde_json::Value>(&fs::read(path(name)).unwrap());
     let signer = json!({ "signer": read("signer-0.json").unwrap(), "address": "localhost:3010" });
     let approver = json!({ "approver": {
-        "id": PEOPLE[0].1, "name": "ada", "key": { "public_key": "07".repeat(32) },
+        "id": person("ada"), "name": "ada", "key": { "public_key": "07".repeat(32) },
         "invitation_sha256": "07".repeat(32),
     }});
     fs::write(path("cards/signer.card"), signer.to_string()).unwrap();
@@ -48,22 +48,23 @@ fn setup_turns_reconciliation_on_and_requires_an_observer() {
     let node = "ethereum=http://127.0.0.1:8545";
     admin(&["setup", &path("cards"), "--node", node, "--config", &config]).unwrap();
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation.unwrap();
-    assert_eq!(reconciliation.owner.to_string(), PEOPLE[0].1);
+    assert_eq!(reconciliation.owner, person("ada"));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
     assert!(policy.contains("networks = [\"ethereum\"]\ncleared = { check = \"observers:1\" }"));
 }
 
 #[tokio::test]
 async fn an_api_token_expires_unless_its_issuer_opts_out() {
-    let house = House::new();
+    let home = ServerHome::new();
     for (name, options) in [("yearly", &[][..]), ("endless", &["--no-expiry"])] {
-        let out = house.path(&format!("{name}.token")).display().to_string();
-        let arguments = ["--person", PEOPLE[4].1, "--role", "auditor", "--out", &out];
-        house.say_token("issue", &[&arguments, options].concat()).unwrap();
+        let out = home.path(&format!("{name}.token")).display().to_string();
+        let arguments =
+            ["--person", &person("eve").to_string(), "--role", "auditor", "--out", &out];
+        home.say_token("issue", &[&arguments, options].concat()).unwrap();
     }
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
-    let status = async |name| server.get(&house.token(name), "/charter").await.status;
+    let server = home.serve_at(&clock).await;
+    let status = async |name| server.get(&home.token(name), "/charter").await.status;
     assert_eq!(status("yearly").await, 200);
     clock.pass(366 * 86_400);
     assert_eq!([status("yearly").await, status("endless").await], [401, 200]);

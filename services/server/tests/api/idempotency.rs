@@ -1,15 +1,15 @@
 //! Repeated requests get the first answer again, whatever it was. A request counts as repeated if the same person sends
 //! it with the same `Idempotency-Key`.
 
-use crate::house::{House, PEOPLE, payment};
+use crate::home::{PEOPLE, ServerHome, payment};
 use serde_json::json;
 
 #[tokio::test]
 async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let cyd = house.token("cyd");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let cyd = home.token("cyd");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let first = server.post(&ian, "/accounts", "one", &body).await;
     assert_eq!(first.status, 201, "{first:?}");
@@ -17,7 +17,7 @@ async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
     assert_eq!(server.post(&ian, "/accounts", "one", &body).await, first);
     assert_eq!(server.get(&ian, "/log/head").await, head, "nothing was appended");
     server.stop().await;
-    let server = house.serve().await;
+    let server = home.serve().await;
     assert_eq!(server.post(&ian, "/accounts", "one", &body).await, first);
     // Another person can use the same key for another request.
     let others = server.post(&cyd, "/accounts", "one", &body).await;
@@ -28,10 +28,10 @@ async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
 
 #[tokio::test]
 async fn a_repeat_may_have_its_fields_in_another_order() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let key = house.free_key;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let key = home.free_key;
     // Some clients write the scheme like this.
     let bearer = format!("bearer {ian}");
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "one")];
@@ -54,9 +54,9 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
 
 #[tokio::test]
 async fn every_key_that_fits_in_a_header_is_accepted_or_explained() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let characters = (0..=u8::MAX)
         .map(char::from)
@@ -77,25 +77,25 @@ async fn every_key_that_fits_in_a_header_is_accepted_or_explained() {
 }
 
 /// Creates a new token and revokes the old one, as operators do.
-fn renewed(house: &House, name: &str, old: &str) -> String {
-    let out = house.path("new.token");
+fn renewed(home: &ServerHome, name: &str, old: &str) -> String {
+    let out = home.path("new.token");
     let out = out.to_str().unwrap();
     let (_, id, roles) = PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
-    let issue = ["--person", id, "--out", out, "--role"];
-    house.say_token("issue", &[&issue[..], roles].concat()).unwrap();
-    house.say_token("revoke", &[old]).unwrap();
+    let issue = ["--person", &id.to_string(), "--out", out, "--role"];
+    home.say_token("issue", &[&issue[..], roles].concat()).unwrap();
+    home.say_token("revoke", &[old]).unwrap();
     std::fs::read_to_string(out).unwrap().trim().to_owned()
 }
 
 #[tokio::test]
 async fn a_request_repeated_with_a_new_token_makes_no_second_payment() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let request = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let request = payment(home.account, home.wallet, 5000, &home.allowed);
     let first = server.post(&ian, "/transactions", "t", &request).await;
     assert_eq!(first.status, 202, "{first:?}");
-    let renewed = renewed(&house, "ian", &server.get(&ian, "/me").await.text("token"));
+    let renewed = renewed(&home, "ian", &server.get(&ian, "/me").await.text("token"));
     assert_eq!(server.get(&ian, "/me").await.status, 401);
     let head = server.get(&renewed, "/log/head").await;
     assert_eq!(server.post(&renewed, "/transactions", "t", &request).await, first);
@@ -106,32 +106,32 @@ async fn a_request_repeated_with_a_new_token_makes_no_second_payment() {
 /// This holds even if it would pass now.
 #[tokio::test]
 async fn a_refused_request_stays_refused_when_it_is_repeated() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let wallet = json!({ "network": "bitcoin-regtest", "key": house.hsm_key });
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let wallet = json!({ "network": "bitcoin-regtest", "key": home.hsm_key });
     let refused = server.post(&ian, "/wallets", "w", &wallet).await;
     refused.is_problem(422, "refused/wallet-state");
     assert_eq!(server.post(&ian, "/wallets", "w", &wallet).await, refused);
-    let denied = payment(house.account, house.wallet, 5000, &house.stranger);
+    let denied = payment(home.account, home.wallet, 5000, &home.stranger);
     let first = server.post(&ian, "/transactions", "t", &denied).await;
     first.is_problem(422, "refused/destination-allowlist");
     server.stop().await;
-    let server = house.serve().await;
+    let server = home.serve().await;
     assert_eq!(server.post(&ian, "/transactions", "t", &denied).await, first);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_key_belongs_to_one_request() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let asset = |asset: &str| json!({ "asset": asset });
     server.post(&ian, "/accounts", "one", &asset("litecoin-regtest/ltc")).await;
     let reused = server.post(&ian, "/accounts", "one", &asset("bitcoin-regtest/btc")).await;
     reused.is_problem(422, "refused/idempotency-key-reused");
-    let elsewhere = json!({ "network": "litecoin-regtest", "key": house.free_key });
+    let elsewhere = json!({ "network": "litecoin-regtest", "key": home.free_key });
     let reused = server.post(&ian, "/wallets", "one", &elsewhere).await;
     reused.is_problem(422, "refused/idempotency-key-reused");
     server.stop().await;
@@ -140,11 +140,11 @@ async fn a_key_belongs_to_one_request() {
 /// A new derivation gives the next one.
 #[tokio::test]
 async fn a_repeated_derivation_gives_the_same_address() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let path = format!("/wallets/{}/addresses", house.wallet);
-    let body = json!({ "account": house.account });
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let path = format!("/wallets/{}/addresses", home.wallet);
+    let body = json!({ "account": home.account });
     let first = server.post(&ian, &path, "a", &body).await;
     assert_eq!(first.body["path"], "0/1", "{first:?}");
     let second = server.post(&ian, &path, "b", &body).await;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_store::{Position, Record, SqliteAudit};
 use strongroom_store_testkit::BlockingAudit as _;
 
-use crate::house::{House, admin, write_private};
+use crate::home::{ServerHome, admin, write_private};
 
 fn text(path: &Path) -> String {
     path.to_str().unwrap().to_owned()
@@ -28,8 +28,8 @@ fn copy(from: &Path, to: &Path) -> Result<Value, String> {
 }
 
 /// Runs `ledger recover` with a file, for a server whose log is at `location`.
-fn recover(house: &House, location: &str, from: &Path) -> Result<Value, String> {
-    let config = text(&house.configured(&format!("[log_store]\nlocation = {location:?}\n")));
+fn recover(home: &ServerHome, location: &str, from: &Path) -> Result<Value, String> {
+    let config = text(&home.configured(&format!("[log_store]\nlocation = {location:?}\n")));
     admin(&["ledger", "recover", "--config", &config, "--from", &text(from)])
         .map_err(|error| error.to_string())
 }
@@ -37,9 +37,9 @@ fn recover(house: &House, location: &str, from: &Path) -> Result<Value, String> 
 /// A second run adds nothing.
 #[test]
 fn a_copy_has_the_same_entries_byte_for_byte() {
-    let house = House::new();
-    let from = house.path("data/log.db");
-    let to = house.path("copy.db");
+    let home = ServerHome::new();
+    let from = home.path("data/log.db");
+    let to = home.path("copy.db");
     let originals = entries(&from);
     let copied = copy(&from, &to).unwrap();
     assert_eq!(copied["copied"], originals.len());
@@ -51,20 +51,20 @@ fn a_copy_has_the_same_entries_byte_for_byte() {
 /// A target with other entries is refused.
 #[test]
 fn an_interrupted_copy_is_continued() {
-    let house = House::new();
-    let from = house.path("data/log.db");
-    let to = house.path("copy.db");
+    let home = ServerHome::new();
+    let from = home.path("data/log.db");
+    let to = home.path("copy.db");
     // The first ten entries, as an interrupted copy leaves them. In an export, each has two lines.
-    let whole = house.path("whole.jsonl");
-    let part = house.path("data/part.jsonl");
+    let whole = home.path("whole.jsonl");
+    let part = home.path("data/part.jsonl");
     export(&from, &whole);
     let lines: Vec<_> = fs::read_to_string(&whole).unwrap().lines().map(str::to_owned).collect();
     fs::write(&part, lines[..20].join("\n") + "\n").unwrap();
-    assert_eq!(recover(&house, &text(&to), &part).unwrap()["recovered"], 10);
+    assert_eq!(recover(&home, &text(&to), &part).unwrap()["recovered"], 10);
     assert_eq!(copy(&from, &to).unwrap()["copied"], lines.len() / 2 - 10);
     // A target that is ahead of the source isn't shortened.
-    let shorter = house.path("shorter.db");
-    recover(&house, &text(&shorter), &part).unwrap();
+    let shorter = home.path("shorter.db");
+    recover(&home, &text(&shorter), &part).unwrap();
     let refused = copy(&shorter, &to).unwrap_err();
     assert!(refused.contains("nothing to copy"), "{refused}");
     assert_eq!(entries(&to), entries(&from));
@@ -72,10 +72,10 @@ fn an_interrupted_copy_is_continued() {
 
 #[test]
 fn a_damaged_source_is_refused_before_a_target_is_made() {
-    let house = House::new();
-    let from = house.path("data/log.db");
-    let to = house.path("copy.db");
-    let (damaged, out) = (house.path("damaged.db"), house.path("damaged.jsonl"));
+    let home = ServerHome::new();
+    let from = home.path("data/log.db");
+    let to = home.path("copy.db");
+    let (damaged, out) = (home.path("damaged.db"), home.path("damaged.jsonl"));
     copy(&from, &damaged).unwrap();
     let db = rusqlite::Connection::open(&damaged).unwrap();
     // The file's owner can remove the triggers.
@@ -99,138 +99,138 @@ fn a_damaged_source_is_refused_before_a_target_is_made() {
     export(&from, &out);
     let lines = fs::read_to_string(&out).unwrap();
     fs::write(&out, lines.replacen("test-house", "best-house", 1)).unwrap();
-    let refused = recover(&house, &text(&to), &out).unwrap_err();
+    let refused = recover(&home, &text(&to), &out).unwrap_err();
     assert!(refused.contains("the payload of entry 1 has root"), "{refused}");
     assert!(entries(&to).is_empty());
 }
 
 #[test]
 fn a_log_is_exported_unchanged_to_a_new_file() {
-    let house = House::new();
-    let log = house.path("data/log.db");
-    let expected = house.path("expected.jsonl");
+    let home = ServerHome::new();
+    let log = home.path("data/log.db");
+    let expected = home.path("expected.jsonl");
     export(&log, &expected);
-    let to = house.path("log.jsonl");
+    let to = home.path("log.jsonl");
     let run =
-        || admin(&["ledger", "export", "--config", &house.server_config(), "--to", &text(&to)]);
+        || admin(&["ledger", "export", "--config", &home.server_config(), "--to", &text(&to)]);
     assert_eq!(run().unwrap()["entries"], entries(&log).len());
     assert_eq!(fs::read(&to).unwrap(), fs::read(&expected).unwrap());
     assert!(run().unwrap_err().to_string().contains("File exists"));
 }
 
-/// Runs a command with the house's configuration.
-fn run(house: &House, words: &[&str]) -> Result<Value, String> {
-    let config = text(&house.path("strongroom.toml"));
+/// Runs a command with the server's configuration.
+fn run(home: &ServerHome, words: &[&str]) -> Result<Value, String> {
+    let config = text(&home.path("strongroom.toml"));
     admin(&[words, &["--config", &config]].concat()).map_err(|error| error.to_string())
 }
 
 #[tokio::test]
 async fn a_lost_server_is_restored_from_its_growing_backup() {
-    let house = House::new();
-    let server = house.serve().await;
-    let folder = text(&house.path("backup"));
-    let first = run(&house, &["backup", &folder]).unwrap();
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let folder = text(&home.path("backup"));
+    let first = run(&home, &["backup", &folder]).unwrap();
     assert_eq!(first["added"], first["head"]["position"]);
-    assert!(house.path("data/last-backup").exists());
-    let token = house.token("ian");
+    assert!(home.path("data/last-backup").exists());
+    let token = home.token("ian");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let opened = server.post(&token, "/accounts", "key", &body).await;
     assert!(opened.status < 300, "{opened:?}");
-    let second = run(&house, &["backup", &folder]).unwrap();
+    let second = run(&home, &["backup", &folder]).unwrap();
     let position = |report: &Value| report["head"]["position"].as_u64().unwrap();
     assert!(position(&second) > position(&first));
     assert_eq!(second["added"], position(&second) - position(&first));
-    let saved = entries(&house.path("backup/log.db"));
-    assert_eq!(saved, entries(&house.path("data/log.db"))[..saved.len()]);
+    let saved = entries(&home.path("backup/log.db"));
+    assert_eq!(saved, entries(&home.path("data/log.db"))[..saved.len()]);
     server.stop().await;
 
-    fs::remove_dir_all(house.path("data")).unwrap();
-    fs::remove_file(house.path("strongroom.toml")).unwrap();
-    let restored = run(&house, &["restore", &folder]).unwrap();
+    fs::remove_dir_all(home.path("data")).unwrap();
+    fs::remove_file(home.path("strongroom.toml")).unwrap();
+    let restored = run(&home, &["restore", &folder]).unwrap();
     assert_eq!(restored["head"], second["head"]);
     assert!(restored["state"].as_str().unwrap().contains("work again"), "{restored}");
-    assert_eq!(entries(&house.path("data/log.db")), saved);
+    assert_eq!(entries(&home.path("data/log.db")), saved);
     // The token and the stored answer are back, too.
-    let server = house.serve().await;
+    let server = home.serve().await;
     assert_eq!(server.post(&token, "/accounts", "key", &body).await.body, opened.body);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn backups_and_restores_overwrite_nothing() {
-    let house = House::new();
-    let server = house.serve().await;
-    let folder = text(&house.path("backup"));
-    fs::copy(house.path("passphrase"), house.path("data/passphrase")).unwrap();
-    run(&house, &["backup", &folder]).unwrap();
-    assert!(!house.path("backup/passphrase").exists());
-    let refused = run(&house, &["backup", &text(&house.path("data"))]).unwrap_err();
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let folder = text(&home.path("backup"));
+    fs::copy(home.path("passphrase"), home.path("data/passphrase")).unwrap();
+    run(&home, &["backup", &folder]).unwrap();
+    assert!(!home.path("backup/passphrase").exists());
+    let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err();
     assert!(refused.contains("is the server's data directory"), "{refused}");
     for words in [["restore", folder.as_str()], ["ledger", "recover"]] {
-        let refused = run(&house, &words).unwrap_err();
+        let refused = run(&home, &words).unwrap_err();
         assert!(refused.contains("another process"), "{words:?}: {refused}");
     }
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    server.post(&house.token("ian"), "/accounts", "key", &body).await;
+    server.post(&home.token("ian"), "/accounts", "key", &body).await;
     server.stop().await;
 
-    let whole = entries(&house.path("data/log.db"));
-    let restored = run(&house, &["restore", &folder]).unwrap();
+    let whole = entries(&home.path("data/log.db"));
+    let restored = run(&home, &["restore", &folder]).unwrap();
     assert_eq!(restored["state"], "kept as it was");
-    assert_eq!(entries(&house.path("data/log.db")), whole);
-    fs::write(house.path("backup/seal"), "another server's").unwrap();
-    let refused = run(&house, &["backup", &folder]).unwrap_err();
+    assert_eq!(entries(&home.path("data/log.db")), whole);
+    fs::write(home.path("backup/seal"), "another server's").unwrap();
+    let refused = run(&home, &["backup", &folder]).unwrap_err();
     assert!(refused.contains("keys of another server"), "{refused}");
 }
 
 #[test]
 fn a_backup_gets_new_keys_and_never_loses_them() {
-    let house = House::new();
-    house.configured("");
-    let standby = house.twin();
-    let folder = text(&house.path("backup"));
-    run(&house, &["backup", &folder]).unwrap();
-    run(&house, &["identity", "renew"]).unwrap();
-    run(&house, &["backup", &folder]).unwrap();
+    let home = ServerHome::new();
+    home.configured("");
+    let standby = home.twin();
+    let folder = text(&home.path("backup"));
+    run(&home, &["backup", &folder]).unwrap();
+    run(&home, &["identity", "renew"]).unwrap();
+    run(&home, &["backup", &folder]).unwrap();
     let refused = run(&standby, &["backup", &folder]).unwrap_err();
     assert!(refused.contains("that this server lacks"), "{refused}");
     for name in ["log-key.sealed", "log-key-ml-dsa-44.sealed", "server-key.sealed"] {
-        let file = |folder: &str| fs::read(house.path(folder).join(name)).unwrap();
+        let file = |folder: &str| fs::read(home.path(folder).join(name)).unwrap();
         assert_eq!(file("backup"), file("data"));
     }
 }
 
 #[test]
 fn only_the_new_passphrase_opens_resealed_keys() {
-    let house = House::new();
-    house.configured("");
-    let earlier = text(&house.path("earlier"));
-    run(&house, &["backup", &earlier]).unwrap();
-    let passphrase = house.path("passphrase.new");
+    let home = ServerHome::new();
+    home.configured("");
+    let earlier = text(&home.path("earlier"));
+    run(&home, &["backup", &earlier]).unwrap();
+    let passphrase = home.path("passphrase.new");
     write_private(&passphrase, "a passphrase that the thief has never seen");
     // The second run is that after a crash.
     for _ in 0..2 {
-        run(&house, &["identity", "reseal", "--to", &text(&passphrase)]).unwrap();
+        run(&home, &["identity", "reseal", "--to", &text(&passphrase)]).unwrap();
     }
-    run(&house, &["identity", "renew"]).unwrap_err();
-    fs::rename(passphrase, house.path("passphrase")).unwrap();
-    run(&house, &["identity", "renew"]).unwrap();
-    let refused = run(&house, &["backup", &earlier]).unwrap_err();
+    run(&home, &["identity", "renew"]).unwrap_err();
+    fs::rename(passphrase, home.path("passphrase")).unwrap();
+    run(&home, &["identity", "renew"]).unwrap();
+    let refused = run(&home, &["backup", &earlier]).unwrap_err();
     assert!(refused.contains("another passphrase"), "{refused}");
 }
 
 /// A location with a password counts as bad.
 #[test]
 fn a_bad_location_is_refused_before_anything_is_read() {
-    let house = House::new();
-    let log = text(&house.path("data/log.db"));
+    let home = ServerHome::new();
+    let log = text(&home.path("data/log.db"));
     let refuse = |place: &str| {
         admin(&["ledger", "copy", "--from", &log, "--to", place]).unwrap_err().to_string()
     };
     let refused = refuse("postgres://ledger:hunter2@db/ledger");
     assert!(refused.contains("password") && !refused.contains("hunter2"), "{refused}");
     for other in ["mysql://db/ledger", "postgres://", "kurrentdb://"] {
-        let recovered = recover(&house, other, &house.path("none.jsonl")).unwrap_err();
+        let recovered = recover(&home, other, &home.path("none.jsonl")).unwrap_err();
         let copied = refuse(other);
         let reason = copied.trim_start_matches("can't open the log: ");
         assert!(recovered.contains(reason), "{recovered} lacks {reason}");

@@ -3,7 +3,7 @@
 
 use crate::{
     attacks::token_for_one_client,
-    house::{House, Running, payment},
+    home::{Running, ServerHome, payment},
 };
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use serde_json::json;
@@ -16,9 +16,9 @@ use tokio::{
 
 #[tokio::test]
 async fn a_body_over_the_limit_is_refused() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nmax_body_bytes = 1000\n").await;
-    let bearer = format!("Bearer {}", house.token("ian"));
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nmax_body_bytes = 1000\n").await;
+    let bearer = format!("Bearer {}", home.token("ian"));
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "k")];
     let long = " ".repeat(1001);
     for path in ["/api/v1/accounts", "/graphql"] {
@@ -30,9 +30,9 @@ async fn a_body_over_the_limit_is_refused() {
 
 #[tokio::test]
 async fn a_policy_can_have_thousands_of_destinations() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let mut policy = server.get(&ian, "/policy").await.body["policy"].clone();
     policy["version"] = 2.into();
     let payee = |n: u32| {
@@ -53,11 +53,11 @@ async fn a_policy_can_have_thousands_of_destinations() {
 
 #[tokio::test]
 async fn a_token_or_address_with_too_many_requests_must_wait() {
-    let house = House::new();
+    let home = ServerHome::new();
     let limits = "[limits]\nrequests_per_second = 1\nfailures_per_minute = 2\n";
-    let server = house.serve_with(limits).await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let server = home.serve_with(limits).await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     // The second request within a second is refused. On a slow machine it may take a few more.
     let mut last = server.get(&ian, "/me").await;
     for _ in 0..50 {
@@ -78,10 +78,10 @@ async fn a_token_or_address_with_too_many_requests_must_wait() {
 
 #[tokio::test]
 async fn each_token_can_create_only_so_much_in_a_day() {
-    let house = House::new();
+    let home = ServerHome::new();
     let limits = "[limits]\ncreated_per_day = 3\nclient_created_per_day = 1\n";
-    let server = house.serve_with(limits).await;
-    let (token, account) = token_for_one_client(&house, &server).await;
+    let server = home.serve_with(limits).await;
+    let (token, account) = token_for_one_client(&home, &server).await;
     let client = server.get(&token, &format!("/accounts/{account}")).await;
     let client = client.body["account"]["client"].clone();
     let body = json!({ "asset": "litecoin-regtest/ltc", "client": client });
@@ -98,8 +98,8 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     assert_eq!(refused["errors"][0]["extensions"]["status"], 429, "{refused}");
 
     // The same person's other token has opened one account before.
-    let ian = house.token("ian");
-    let pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let ian = home.token("ian");
+    let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "4", &pay).await;
     assert_eq!(server.post(&ian, "/accounts", "5", &body).await.status, 201);
     server.post(&ian, "/accounts", "6", &body).await.is_problem(429, "budget-spent");
@@ -110,10 +110,10 @@ async fn each_token_can_create_only_so_much_in_a_day() {
 
 #[tokio::test]
 async fn all_addresses_of_an_ipv6_caller_count_as_one() {
-    let house = House::new();
+    let home = ServerHome::new();
     let settings = "[limits]\nfailures_per_minute = 2\n\
                     [sign_in]\ntrusted_proxies = [\"127.0.0.1/32\"]\n";
-    let server = house.serve_with(settings).await;
+    let server = home.serve_with(settings).await;
     let from = async |address: &str| {
         let headers = [("x-forwarded-for", address)];
         server.send("GET", "/api/v1/me", &headers, "").await.status
@@ -126,8 +126,8 @@ async fn all_addresses_of_an_ipv6_caller_count_as_one() {
 
 #[tokio::test]
 async fn subscriptions_over_the_limit_are_told_when_to_come_back() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nsubscriptions = 0\n").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nsubscriptions = 0\n").await;
     let headers = [
         ("connection", "upgrade"),
         ("upgrade", "websocket"),
@@ -143,9 +143,9 @@ async fn subscriptions_over_the_limit_are_told_when_to_come_back() {
 
 #[tokio::test]
 async fn overload_is_answered_at_once() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nin_flight = 0\n").await;
-    let answer = server.get(&house.token("ian"), "/me").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nin_flight = 0\n").await;
+    let answer = server.get(&home.token("ian"), "/me").await;
     answer.is_problem(503, "unavailable");
     assert_eq!(answer.retry_after.as_deref(), Some("1"));
     // A supervisor must not end the process because it is busy.
@@ -155,9 +155,9 @@ async fn overload_is_answered_at_once() {
 
 #[tokio::test]
 async fn requests_that_stop_payments_are_served_under_any_load() {
-    let house = House::new();
-    let officer = house.token_as(Role::Officer);
-    let server = house.serve_with("[limits]\nin_flight = 0\n").await;
+    let home = ServerHome::new();
+    let officer = home.token_as(Role::Officer);
+    let server = home.serve_with("[limits]\nin_flight = 0\n").await;
     server.get(&officer, "/freezes").await.is_problem(503, "unavailable");
     let everything = json!({ "scope": "everything", "reason": "funds leave" });
     let frozen = server.post(&officer, "/freezes", "k", &everything).await;
@@ -169,10 +169,10 @@ async fn requests_that_stop_payments_are_served_under_any_load() {
 
 #[tokio::test]
 async fn one_callers_long_polls_delay_nobody_else() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nin_flight = 8\n").await;
-    let eve = house.token("eve");
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nin_flight = 8\n").await;
+    let eve = home.token("eve");
+    let ian = home.token("ian");
     let last = server.get(&eve, "/log/head").await.body["position"].clone();
     let path = format!("/events?after={last}&wait_s=20");
     let mut polls: FuturesUnordered<_> = (0..8).map(|_| server.get(&eve, &path)).collect();
@@ -209,8 +209,8 @@ async fn connect_from(address: &str, server: &Running, sent: &str) -> TcpStream 
 
 #[tokio::test]
 async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nheader_timeout_s = 1\n").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nheader_timeout_s = 1\n").await;
     let answered = "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
     let half_line = "GET /healthz HT";
     let half_headers = "GET /healthz HTTP/1.1\r\nHost: x\r\nX-Slow: ";
@@ -228,8 +228,8 @@ async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
 
 #[tokio::test]
 async fn a_caller_waits_if_all_connections_are_taken() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nconnections = 2\nheader_timeout_s = 60\n").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nconnections = 2\nheader_timeout_s = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
     let second = connect_from("127.0.0.3", &server, "GET /healthz HT").await;
     let mut third = connect(&server, WHOLE).await;
@@ -246,8 +246,8 @@ async fn a_caller_waits_if_all_connections_are_taken() {
 
 #[tokio::test]
 async fn one_address_cannot_take_all_connections() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nconnections = 4\nheader_timeout_s = 60\n").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nconnections = 4\nheader_timeout_s = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
     let mut answer = String::new();
     let more = connect_from("127.0.0.2", &server, WHOLE).await.read_to_string(&mut answer).await;
@@ -260,13 +260,13 @@ async fn one_address_cannot_take_all_connections() {
 
 #[tokio::test]
 async fn a_running_request_is_answered_although_the_server_stops() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let body = r#"{"query":"{ me { person } }"}"#;
     let head = format!(
         "POST /graphql HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {}\r\nContent-Length: {}\r\n\
          Content-Type: application/json\r\nExpect: 100-continue\r\n\r\n",
-        house.token("ian"),
+        home.token("ian"),
         body.len()
     );
     let mut stream = connect(&server, &head).await;

@@ -1,14 +1,14 @@
 //! The log is served as it is stored, so that anybody with access can check its hashes. It contains no token.
 
-use crate::house::House;
+use crate::home::ServerHome;
 use sha2::{Digest as _, Sha256};
 use strongroom_eventlog::Payload;
 
 #[tokio::test]
 async fn served_entries_can_be_checked_byte_by_byte() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     let head = server.get(&eve, "/log/head").await;
     let mut leaf = "0".repeat(64);
     let mut after = 0;
@@ -35,15 +35,15 @@ async fn served_entries_can_be_checked_byte_by_byte() {
 
 #[tokio::test]
 async fn no_token_and_no_passphrase_is_in_the_log_or_the_public_files() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
     server.post(&ian, "/accounts", "k", &body).await;
     server.stop().await;
     let secret = ian.rsplit('_').next().unwrap().to_owned();
     for needle in [secret.as_str(), "the server's passphrase"] {
-        for file in std::fs::read_dir(house.path("data")).unwrap() {
+        for file in std::fs::read_dir(home.path("data")).unwrap() {
             let path = file.unwrap().path();
             let bytes = std::fs::read(&path).unwrap();
             let is_there = bytes.windows(needle.len()).any(|part| part == needle.as_bytes());

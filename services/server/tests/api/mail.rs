@@ -3,7 +3,8 @@
 use std::{process::Stdio, time::Duration};
 
 use serde_json::{Value, json};
-use strongroom_domain::{Command as LedgerCommand, charter::Role, proposal::Subject};
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::charter::Role;
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -11,8 +12,8 @@ use tokio::{
 };
 
 use crate::{
-    house::{House, Running, admin, approve, payment, person, write_private},
-    observers::{execute, record_deposit},
+    home::{Running, ServerHome, admin, payment, person, write_private},
+    observers::record_deposit,
 };
 
 /// An address of this machine that the server treats like another machine's.
@@ -56,23 +57,23 @@ impl MailServer {
     }
 }
 
-async fn set_email(house: &House, server: &Running, name: &str, address: &str) {
+async fn set_email(home: &ServerHome, server: &Running, name: &str, address: &str) {
     let body = json!({ "email": address });
-    let answer = server.post(&house.token(name), "/me/email", "k", &body).await;
+    let answer = server.post(&home.token(name), "/me/email", "k", &body).await;
     assert_eq!(answer.status, 200, "{answer:?}");
 }
 
 /// Asks for a payment that Ada, Bob and Cyd can answer, and returns its proposal.
-async fn request_payment(house: &House, server: &Running, key: &str) -> String {
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
-    server.post(&house.token("ian"), "/transactions", key, &body).await.text("proposal")
+async fn request_payment(home: &ServerHome, server: &Running, key: &str) -> String {
+    let body = payment(home.account, home.wallet, 5000, &home.allowed);
+    server.post(&home.token("ian"), "/transactions", key, &body).await.text("proposal")
 }
 
 /// Waits until the job `mail` has an alarm, and returns it.
-async fn mail_alarm(house: &House, server: &Running) -> Value {
+async fn mail_alarm(home: &ServerHome, server: &Running) -> Value {
     let polling = async {
         loop {
-            let alarms = server.get(&house.token("kim"), "/alarms").await.body;
+            let alarms = server.get(&home.token("kim"), "/alarms").await.body;
             let mut alarms = alarms.as_array().unwrap().iter();
             if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "mail") {
                 return alarm.clone();
@@ -85,23 +86,23 @@ async fn mail_alarm(house: &House, server: &Running) -> Value {
 
 #[tokio::test]
 async fn an_approver_gets_a_link_and_nothing_secret() {
-    let house = House::new();
+    let home = ServerHome::new();
     let identity = rcgen::generate_simple_self_signed([ELSEWHERE.to_owned()]).unwrap();
-    write_private(&house.path("mail.pem"), &identity.cert.pem());
-    write_private(&house.path("mail.key"), &identity.signing_key.serialize_pem());
-    write_private(&house.path("mail.password"), "open sesame");
-    let files = ["mail.pem", "mail.key"].map(|name| house.path(name).display().to_string());
+    write_private(&home.path("mail.pem"), &identity.cert.pem());
+    write_private(&home.path("mail.key"), &identity.signing_key.serialize_pem());
+    write_private(&home.path("mail.password"), "open sesame");
+    let files = ["mail.pem", "mail.key"].map(|name| home.path(name).display().to_string());
     let mut mail = MailServer::start(ELSEWHERE, &files).await;
     let config = format!(
         "{}pause_s = 0\nuser = \"custody\"\npassword_file = \"mail.password\"\n\
          certificate_file = \"mail.pem\"\n[sign_in]\norigin = \"http://localhost:3008\"\n",
         mail.config
     );
-    let server = house.serve_with(&config).await;
+    let server = home.serve_with(&config).await;
     // Ian can't answer, so no message is for him.
-    set_email(&house, &server, "ian", "ian@example.com").await;
-    set_email(&house, &server, "bob", "bob@example.com").await;
-    let proposal = request_payment(&house, &server, "first").await;
+    set_email(&home, &server, "ian", "ian@example.com").await;
+    set_email(&home, &server, "bob", "bob@example.com").await;
+    let proposal = request_payment(&home, &server, "first").await;
     let text = mail.next_for("bob").await;
     let (header, body) = text.split_once("\r\n\r\n").unwrap();
     assert!(header.contains("Subject: Strongroom: Proposals that wait for your answer\r\n"));
@@ -119,65 +120,64 @@ async fn an_approver_gets_a_link_and_nothing_secret() {
 
 #[tokio::test]
 async fn forty_requests_during_a_pause_become_one_message() {
-    let house = House::new();
+    let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
-    let server = house.serve().await;
-    set_email(&house, &server, "bob", "bob@example.com").await;
-    request_payment(&house, &server, "first").await;
+    let server = home.serve().await;
+    set_email(&home, &server, "bob", "bob@example.com").await;
+    request_payment(&home, &server, "first").await;
     server.stop().await;
     let with_pause = format!("{}pause_s = 3600\n", mail.config);
-    let server = house.serve_with(&with_pause).await;
+    let server = home.serve_with(&with_pause).await;
     assert!(mail.next_for("bob").await.contains("your answer: 1\r\n"));
     for number in 0..40 {
-        request_payment(&house, &server, &format!("more-{number}")).await;
+        request_payment(&home, &server, &format!("more-{number}")).await;
     }
     server.stop().await;
     // The job looks at once after a start, but the pause has survived. Only Cyd has none.
-    let server = house.serve().await;
-    set_email(&house, &server, "cyd", "cyd@example.com").await;
+    let server = home.serve().await;
+    set_email(&home, &server, "cyd", "cyd@example.com").await;
     server.stop().await;
-    let server = house.serve_with(&with_pause).await;
+    let server = home.serve_with(&with_pause).await;
     assert!(mail.next_for("cyd").await.contains("your answer: 41\r\n"));
     server.stop().await;
     // Without the pause, Bob hears what he has missed. Cyd knows all of it.
-    let server = house.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
+    let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
     let text = mail.next_for("bob").await;
     assert!(text.contains("your answer: 41\r\n") && text.contains("/approvals\r\n"), "{text}");
-    set_email(&house, &server, "ada", "ada@example.com").await;
+    set_email(&home, &server, "ada", "ada@example.com").await;
     mail.next_for("ada").await;
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_compliance_officer_hears_of_a_held_deposit() {
-    let house = House::new();
+    let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let governance = json!({ "change-governance": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    house.agree(vec![serde_json::from_value(governance).unwrap()]);
+    home.agree(vec![serde_json::from_value(governance).unwrap()]);
     let rules = json!({
         "lists": { "need": ["own"], "max_age_s": 172_800, "names_at": 92 },
         "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
     });
-    let wallet = house.wallet;
-    let account = house.account;
-    house.with_bus(async move |bus| {
-        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-        policy.version += 1;
-        policy.compliance = serde_json::from_value(rules).unwrap();
-        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-        execute(bus, LedgerCommand::EnactPolicy { proposal }).await;
+    let wallet = home.wallet;
+    let account = home.account;
+    home.with_bus(async move |bus| {
+        bus.change_policy(|policy| {
+            policy.compliance = serde_json::from_value(rules).unwrap();
+        })
+        .await;
         record_deposit(bus, wallet, account).await;
     });
-    let officer = house.token_as(Role::Compliance);
+    let officer = home.token_as(Role::Compliance);
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let config = format!(
         "{}pause_s = 0\ncompliance_server = \"https://officers.example.com\"\n",
         mail.config
     );
-    let server = house.serve_with(&config).await;
+    let server = home.serve_with(&config).await;
     let address = json!({ "email": "ian@example.com" });
     assert_eq!(server.post(&officer, "/me/email", "k", &address).await.status, 200);
     let text = mail.next_for("ian").await;
@@ -191,17 +191,17 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
 
 #[tokio::test]
 async fn a_refused_address_raises_an_alarm_and_stops_nobody() {
-    let house = House::new();
+    let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
-    let server = house.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
-    set_email(&house, &server, "ada", "gone@example.com").await;
-    request_payment(&house, &server, "first").await;
-    let alarm = mail_alarm(&house, &server).await;
+    let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
+    set_email(&home, &server, "ada", "gone@example.com").await;
+    request_payment(&home, &server, "first").await;
+    let alarm = mail_alarm(&home, &server).await;
     assert_eq!(alarm["subject"], person("ada").to_string());
     assert!(!alarm.to_string().contains("gone@"), "{alarm}");
-    set_email(&house, &server, "bob", "bob@example.com").await;
+    set_email(&home, &server, "bob", "bob@example.com").await;
     assert!(!mail.next_for("bob").await.contains("Alarms"), "only administrators can mend it");
-    set_email(&house, &server, "kim", "kim@example.com").await;
+    set_email(&home, &server, "kim", "kim@example.com").await;
     let text = mail.next_for("kim").await;
     assert!(text.contains("Alarms that your role can mend: ") && text.contains("/security\r\n"));
     server.stop().await;
@@ -209,44 +209,44 @@ async fn a_refused_address_raises_an_alarm_and_stops_nobody() {
 
 #[tokio::test]
 async fn a_message_waits_while_the_mail_server_lacks_tls() {
-    let house = House::new();
+    let home = ServerHome::new();
     let plain = MailServer::start(ELSEWHERE, &[]).await;
-    let server = house.serve_with(&format!("{}pause_s = 0\n", plain.config)).await;
-    set_email(&house, &server, "bob", "bob@example.com").await;
-    let proposal = request_payment(&house, &server, "first").await;
-    let alarm = mail_alarm(&house, &server).await;
+    let server = home.serve_with(&format!("{}pause_s = 0\n", plain.config)).await;
+    set_email(&home, &server, "bob", "bob@example.com").await;
+    let proposal = request_payment(&home, &server, "first").await;
+    let alarm = mail_alarm(&home, &server).await;
     assert_eq!(alarm["subject"], "mail-server");
     assert!(alarm["reason"].as_str().unwrap().contains("STARTTLS"), "{alarm}");
     server.stop().await;
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
-    let server = house.serve_with(&mail.config).await;
+    let server = home.serve_with(&mail.config).await;
     assert!(mail.next_for("bob").await.contains(&proposal));
     server.stop().await;
 }
 
 #[tokio::test]
 async fn only_administrators_see_and_set_addresses_of_others() {
-    let house = House::new();
-    let server = house.serve().await;
-    let kim = house.token("kim");
-    let bob = house.token("bob");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let kim = home.token("kim");
+    let bob = home.token("bob");
     let path = format!("/contacts/{}", person("bob"));
     let body = json!({ "name": "Bob", "email": "bob@example.com" });
     server.post(&bob, &path, "k", &body).await.is_problem(403, "refused/role-missing");
     assert_eq!(server.post(&kim, &path, "k", &body).await.status, 200);
     let with_header = json!({ "email": "bob@example.com\r\nBcc: eve@example.com" });
     assert_eq!(server.post(&bob, "/me/email", "k", &with_header).await.status, 400);
-    set_email(&house, &server, "bob", "robert@example.com").await;
+    set_email(&home, &server, "bob", "robert@example.com").await;
     let own = json!([{ "person": person("bob"), "name": "Bob", "email": "robert@example.com" }]);
     assert_eq!(server.get(&bob, "/contacts").await.body, own);
     for path in ["/contacts", "/people"] {
-        assert!(!server.get(&house.token("eve"), path).await.body.to_string().contains("robert@"));
+        assert!(!server.get(&home.token("eve"), path).await.body.to_string().contains("robert@"));
     }
     // `strongroom-server names` keeps the address of somebody who has only a name in its file, and erases who isn't in it.
-    let file = house.path("names.json").display().to_string();
+    let file = home.path("names.json").display().to_string();
     let store = |people: Value| {
         std::fs::write(&file, people.to_string()).unwrap();
-        admin(&["names", &file, "--config", &house.server_config()]).unwrap();
+        admin(&["names", &file, "--config", &home.server_config()]).unwrap();
     };
     store(json!({ person("bob").to_string(): "Bob" }));
     assert_eq!(server.get(&kim, "/contacts").await.body, own);
@@ -258,9 +258,9 @@ async fn only_administrators_see_and_set_addresses_of_others() {
 
 #[tokio::test]
 async fn only_the_maker_names_a_proposed_person_and_only_once() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let enrol = json!({ "subject": { "people": { "enrol": {
         "id": "00000000-0000-4000-8000-000000000077", "roles": ["viewer"], "groups": [],
         "approval_keys": [], "invitation": null,
@@ -268,7 +268,7 @@ async fn only_the_maker_names_a_proposed_person_and_only_once() {
     let opened = server.post(&ian, "/proposals", "enrol", &enrol).await;
     let path = format!("/approvals/{}/contact", opened.body["proposal"].as_str().unwrap());
     let vera = json!({ "name": "Vera", "email": "vera@example.com" });
-    assert_eq!(server.post(&house.token("cyd"), &path, "k", &vera).await.status, 404);
+    assert_eq!(server.post(&home.token("cyd"), &path, "k", &vera).await.status, 404);
     assert_eq!(server.post(&ian, &path, "k", &vera).await.status, 200);
     assert_eq!(server.post(&ian, &path, "k", &json!({ "name": "Eve" })).await.status, 400);
     // A repeated request succeeds, so the first name is still stored.

@@ -10,7 +10,7 @@ mod columns;
 mod founding;
 mod graphql;
 mod hardening;
-mod house;
+mod home;
 mod idempotency;
 mod ledger_cli;
 mod limits;
@@ -21,8 +21,6 @@ mod observers;
 mod orders;
 mod pages;
 mod policy_cli;
-#[path = "../../../../eventlog/testkit/src/postgres.rs"]
-mod postgres;
 mod problems;
 mod programs;
 mod proofs;

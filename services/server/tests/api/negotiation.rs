@@ -5,7 +5,7 @@ use std::process::Command;
 use reqwest::Response;
 use serde_json::{Value, json};
 
-use crate::house::{Browser, House, Running, TestClock};
+use crate::home::{Browser, Running, ServerHome, TestClock};
 
 async fn get(server: &Running, token: &str, path: &str, headers: &[(&str, &str)]) -> Response {
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -22,9 +22,9 @@ fn header<'a>(response: &'a Response, name: &str) -> &'a str {
 
 #[tokio::test]
 async fn the_weights_in_accept_choose_the_format() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     for (accept, format) in [
         ("text/csv;q=0.1, application/json", "application/json"),
         ("text/csv;q=0", "application/json"),
@@ -46,9 +46,9 @@ async fn the_weights_in_accept_choose_the_format() {
 
 #[tokio::test]
 async fn long_answers_are_compressed_if_the_caller_allows_it() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     let path = "/events?limit=3";
     let plain = get(&server, &eve, path, &[]).await.bytes().await.unwrap();
     for (accepted, encoding) in [
@@ -66,8 +66,8 @@ async fn long_answers_are_compressed_if_the_caller_allows_it() {
     let compressed = response.bytes().await.unwrap();
     assert!(compressed.len() < plain.len());
     // Somebody else's program must accept the checksum and the length.
-    std::fs::write(house.path("events.gz"), compressed).unwrap();
-    let unpacked = Command::new("gzip").arg("-dc").arg(house.path("events.gz")).output().unwrap();
+    std::fs::write(home.path("events.gz"), compressed).unwrap();
+    let unpacked = Command::new("gzip").arg("-dc").arg(home.path("events.gz")).output().unwrap();
     assert!(unpacked.status.success());
     assert_eq!(unpacked.stdout, plain.to_vec());
     server.stop().await;
@@ -75,9 +75,9 @@ async fn long_answers_are_compressed_if_the_caller_allows_it() {
 
 #[tokio::test]
 async fn nothing_is_compressed_for_a_session() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let enrolled = ada.enrol_passkey(&invitation, "ada").await;
     ada.enter(enrolled);
@@ -91,9 +91,9 @@ async fn nothing_is_compressed_for_a_session() {
 
 #[tokio::test]
 async fn an_etag_gives_304_until_the_answer_changes() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let first = get(&server, &ian, "/accounts", &[]).await;
     let tag = header(&first, "etag");
     assert!(tag.starts_with("W/\""), "{tag}");

@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_commands::{Bus, Request};
+use strongroom_commands::Bus;
+use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Bytes, Command, DepositId, Digest, LogId, Network, PersonId,
-    WalletId,
+    AccountId, Bytes, DepositId, Digest, LogId, Network, PersonId, WalletId,
     charter::{Machine, PeopleChange, Role, Signed},
     clearance::Check,
-    deposit::{BlockRef, DepositSeen, Origin},
+    deposit::{BlockRef, DepositSeen},
     fact_content,
     observation::{ChainFact, MAX_FACTS, Observation},
-    policy::{Cleared, Demand, PolicyRule, Scope},
-    proposal::Subject,
+    policy::Cleared,
     statement,
 };
+use strongroom_domain_testkit::genesis::rule;
 use strongroom_follower::AskError;
 use strongroom_observer::ObserverConfig;
 use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::{
-    house::{House, Running, approve, cli, seeded, write_private},
+    home::{Running, ServerHome, cli, seeded, write_private},
     pages::proposal,
     telling::{SECRET, receiver},
 };
@@ -53,26 +53,15 @@ fn enrolment(key: Bytes) -> PeopleChange {
     })
 }
 
-fn house_with_observer() -> House {
-    let house = House::new();
-    house.agree(vec![enrolment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
-    house
-}
-
-pub(crate) async fn execute(bus: &Bus, command: Command) {
-    bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+fn home_with_observer() -> ServerHome {
+    let home = ServerHome::new();
+    home.agree(vec![enrolment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
+    home
 }
 
 async fn demand_observer(bus: &Bus) {
-    let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-    policy.version += 1;
-    policy.rules.push(PolicyRule {
-        id: "observed".to_owned().try_into().unwrap(),
-        scope: Scope::default(),
-        demand: Demand::Cleared(Cleared { check: Check::Observers(1), max_age_s: 86_400 }),
-    });
-    let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-    execute(bus, Command::EnactPolicy { proposal }).await;
+    let observed = Cleared { check: Check::Observers(1), max_age_s: 86_400 };
+    bus.change_policy(|policy| policy.rules.push(rule("observed", observed))).await;
 }
 
 /// Records a deposit that has its confirmations, and whose senders are unknown.
@@ -82,29 +71,17 @@ pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: Account
         holding.addresses.deposits_from(0).next().unwrap().1.clone()
     });
     let place = format!("{}:0", "ef".repeat(32));
-    let id = DepositId::of(Network::LITECOIN_REGTEST, &place);
-    let seen = DepositSeen {
-        wallet,
-        address,
-        account,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
-        amount: Amount::new(500_000),
-        origin: Origin::Payment,
-        place,
-        block: BlockRef { height: 102, hash: "12".repeat(32) },
-        senders: None,
-    };
-    execute(bus, Command::SeeDeposit { deposit: id, seen }).await;
-    execute(bus, Command::CreditDeposit { deposit: id, confirmations: 6 }).await;
-    id
+    let wallet = TestWallet { id: wallet, network: Network::LITECOIN_REGTEST, account, address };
+    let block = BlockRef { height: 102, hash: "12".repeat(32) };
+    bus.credit(DepositSeen { block, ..wallet.deposit(place, 500_000) }).await
 }
 
 impl AwaitedDeposit {
     /// Lets the policy demand an observer, and records a deposit.
-    fn record(house: &House) -> Self {
-        let wallet = house.wallet;
-        let account = house.account;
-        house.with_bus(async move |bus| {
+    fn record(home: &ServerHome) -> Self {
+        let wallet = home.wallet;
+        let account = home.account;
+        home.with_bus(async move |bus| {
             demand_observer(bus).await;
             let id = record_deposit(bus, wallet, account).await;
             bus.read(|state| Self {
@@ -150,10 +127,10 @@ fn assert_refused(answer: Result<Value, AskError>, part: &str) {
 
 #[tokio::test]
 async fn a_deposit_is_credited_after_an_observation() {
-    let house = house_with_observer();
-    let deposit = AwaitedDeposit::record(&house);
-    let server = house.serve_for_machines("").await;
-    let eve = house.token("eve");
+    let home = home_with_observer();
+    let deposit = AwaitedDeposit::record(&home);
+    let server = home.serve_for_machines("").await;
+    let eve = home.token("eve");
     deposit.until(&server, &eve, "waiting", "waits for 1 more observer").await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
     assert_eq!(observers, json!([{ "machine": OBSERVER, "last_entry_at": null }]));
@@ -174,10 +151,10 @@ async fn a_deposit_is_credited_after_an_observation() {
 
 #[tokio::test]
 async fn an_observation_needs_the_observers_role_and_signature() {
-    let house = house_with_observer();
-    let deposit = AwaitedDeposit::record(&house);
-    let server = house.serve_for_machines("").await;
-    let eve = house.token("eve");
+    let home = home_with_observer();
+    let deposit = AwaitedDeposit::record(&home);
+    let server = home.serve_for_machines("").await;
+    let eve = home.token("eve");
     let by_auditor = server.post(&eve, "/observations", "k", &deposit.observation(SEED)).await;
     by_auditor.is_problem(403, "refused/role-missing");
     let observer = server.machine(OBSERVER, SEED);
@@ -189,8 +166,8 @@ async fn an_observation_needs_the_observers_role_and_signature() {
 
 #[tokio::test]
 async fn the_longest_observation_reaches_the_rules() {
-    let house = house_with_observer();
-    let server = house.serve_for_machines("").await;
+    let home = home_with_observer();
+    let server = home.serve_for_machines("").await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
     let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
     let signed = Signed { machine: OBSERVER, at: clock::now(), signature: Bytes(vec![0; 64]) };
@@ -202,12 +179,12 @@ async fn the_longest_observation_reaches_the_rules() {
 
 #[tokio::test]
 async fn only_observers_report_blocks_of_networks_with_a_node() {
-    let house = house_with_observer();
-    let server = house.serve_for_machines(NODE).await;
+    let home = home_with_observer();
+    let server = home.serve_for_machines(NODE).await;
     let observer = server.machine(OBSERVER, SEED);
     let block = json!({ "network": "litecoin-regtest", "height": 102 });
     assert_eq!(observer.post("/api/v1/unread-blocks", "k", &block).await.unwrap(), block);
-    let by_auditor = server.post(&house.token("eve"), "/unread-blocks", "k", &block).await;
+    let by_auditor = server.post(&home.token("eve"), "/unread-blocks", "k", &block).await;
     by_auditor.is_problem(403, "refused/role-missing");
     let elsewhere = json!({ "network": "ethereum-dev", "height": 102 });
     let answer = observer.post("/api/v1/unread-blocks", "k", &elsewhere).await;
@@ -217,16 +194,16 @@ async fn only_observers_report_blocks_of_networks_with_a_node() {
 
 #[tokio::test]
 async fn an_officer_proposes_to_stand_in_for_observers() {
-    let house = house_with_observer();
+    let home = home_with_observer();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let governance = json!({ "change-governance": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    house.agree(vec![serde_json::from_value(governance).unwrap()]);
-    let deposit = AwaitedDeposit::record(&house);
-    let officer = house.token_as(Role::Compliance);
-    let server = house.serve().await;
+    home.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let deposit = AwaitedDeposit::record(&home);
+    let officer = home.token_as(Role::Compliance);
+    let server = home.serve().await;
     let path = format!("/compliance/observers?awaited={}", deposit.id);
     let page = server.raw(&path, Some(&officer)).await.text();
     assert!(page.contains(&OBSERVER.to_string()), "{page}");
@@ -235,20 +212,20 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
     assert_eq!(proposed.status, 202, "{proposed:?}");
 
     let approval_path = format!("/approvals/{}", proposed.text("proposal"));
-    let approval = server.raw(&approval_path, Some(&house.token("bob"))).await.text();
+    let approval = server.raw(&approval_path, Some(&home.token("bob"))).await.text();
     assert!(approval.contains("instead of the observers"), "{approval}");
     assert!(approval.contains(&deposit.content.to_string()), "{approval}");
     server.stop().await;
 }
 
 /// Runs the observer until it fails, and returns its error. No log has the genesis in its configuration.
-async fn observe(house: &House, origin: &str, more: &str) -> String {
+async fn observe(home: &ServerHome, origin: &str, more: &str) -> String {
     let config = format!(
         "data = \"observer\"\nserver = \"{origin}\"\ngenesis = \"{}\"\nmachine = \"{OBSERVER}\"\n\
          key = \"observer.key\"\npassphrase_file = \"passphrase\"\n{more}",
         Digest([7; 32])
     );
-    let path = house.path("observer.toml");
+    let path = home.path("observer.toml");
     std::fs::write(&path, config).unwrap();
     let config = ObserverConfig::read(&path).unwrap();
     // It starts its own runtime. A detached thread lets the test time out if it never returns.
@@ -260,21 +237,21 @@ async fn observe(house: &House, origin: &str, more: &str) -> String {
 
 #[tokio::test]
 async fn a_wrong_log_raises_one_alarm_before_the_observer_ends() {
-    let house = House::new();
-    let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let key_folder = path("observer.key");
     let passphrase = path("passphrase");
     let key = cli(&["key", "new", "--out", &key_folder, "--passphrase-file", &passphrase]).unwrap();
-    house.agree(vec![enrolment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
-    let server = house.serve_for_machines("").await;
+    home.agree(vec![enrolment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
+    let server = home.serve_for_machines("").await;
     let (url, mut messages) = receiver().await;
-    write_private(&house.path("pager.secret"), SECRET);
+    write_private(&home.path("pager.secret"), SECRET);
     let more = format!(
         "{NODE}[[webhooks]]\nid = \"pager\"\nurl = \"{url}\"\nsecret_file = \"pager.secret\"\n\
          allow_private = true\n"
     );
     for _ in 0..2 {
-        let refusal = observe(&house, &server.origin(), &more).await;
+        let refusal = observe(&home, &server.origin(), &more).await;
         assert!(refusal.contains("the log is wrong"), "{refusal}");
     }
     let (_, message) = messages.try_recv().unwrap();

@@ -1,13 +1,13 @@
 //! The requests of an accounting system: payouts with a reference, bookings, and accounts of its clients.
 
 use serde_json::{Map, Value, json};
-use strongroom_commands::Request;
-use strongroom_domain::{Actor, Command, Date, proposal::Subject};
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::Date;
 use uuid::Uuid;
 
 use crate::{
     attacks::token_for_one_client,
-    house::{House, Running, approve, payment, write_private},
+    home::{Running, ServerHome, payment, write_private},
     telling::{SECRET, receiver},
 };
 
@@ -16,8 +16,8 @@ fn today() -> Date {
 }
 
 /// A payout that takes more than half of the account's balance, with its fee.
-fn payout(house: &House) -> Value {
-    let mut body = payment(house.account, house.wallet, 50_000_000, &house.allowed);
+fn payout(home: &ServerHome) -> Value {
+    let mut body = payment(home.account, home.wallet, 50_000_000, &home.allowed);
     body["reference"] = json!("payout-4711");
     body["ordered"] = json!(today());
     body
@@ -28,24 +28,23 @@ fn booking(from: &Value, to: &Value) -> Value {
     json!({ "subject": { "book": book } })
 }
 
-/// A house whose policy lets two of the board approve bookings.
-fn booking_house() -> House {
-    let house = House::new();
-    house.with_bus(async |bus| {
-        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-        policy.version += 1;
-        policy.bookings = vec!["2 of board".parse().unwrap()];
-        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
+/// A server whose policy lets two of the board approve bookings.
+fn home_with_bookings() -> ServerHome {
+    let home = ServerHome::new();
+    home.with_bus(async |bus| {
+        bus.change_policy(|policy| {
+            policy.bookings = vec!["2 of board".parse().unwrap()];
+        })
+        .await;
     });
-    house
+    home
 }
 
-async fn reach_quorum(house: &House, server: &Running, proposal: &str) {
+async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
     for name in ["bob", "cyd"] {
-        let answer = server.signed(house, name, proposal).await;
+        let answer = server.signed(home, name, proposal).await;
         let path = format!("/approvals/{proposal}");
-        let given = server.post(&house.token(name), &path, proposal, &answer).await;
+        let given = server.post(&home.token(name), &path, proposal, &answer).await;
         assert_eq!(given.status, 200, "{given:?}");
     }
 }
@@ -53,10 +52,10 @@ async fn reach_quorum(house: &House, server: &Running, proposal: &str) {
 /// The first payout leaves too little for a second one, but the refusal must not say that.
 #[tokio::test]
 async fn a_used_reference_names_its_transfer() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let body = payout(&house);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let body = payout(&home);
     let first = server.post(&ian, "/transactions", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
     // The second round gets the stored refusal.
@@ -77,13 +76,13 @@ async fn a_used_reference_names_its_transfer() {
 /// This server has no node.
 #[tokio::test]
 async fn without_an_estimate_the_fee_cap_is_the_policys() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
     let allowed = rules.find_map(|rule| rule.pointer("/demand/fee-cap/max")).unwrap();
-    let mut body = payout(&house);
+    let mut body = payout(&home);
     body["fee_cap"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
     assert_eq!(&preview.body["fee_cap"], allowed, "{preview:?}");
@@ -92,7 +91,7 @@ async fn without_an_estimate_the_fee_cap_is_the_policys() {
     let story = server.get(&ian, &format!("/transactions/{}", requested.text("transaction"))).await;
     assert_eq!(&story.body["transaction"]["fee_cap"], allowed);
     // If the fee comes out of a small amount, enough must be left for the payee.
-    let mut small = payment(house.account, house.wallet, 50_000, &house.allowed);
+    let mut small = payment(home.account, home.wallet, 50_000, &home.allowed);
     small["fee_cap"] = Value::Null;
     small["includes_fee"] = json!(true);
     let preview = server.post(&ian, "/transactions/preview", "-", &small).await;
@@ -102,34 +101,34 @@ async fn without_an_estimate_the_fee_cap_is_the_policys() {
 
 #[tokio::test]
 async fn the_maker_calls_off_an_approved_payment() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let requested = server.post(&ian, "/transactions", "t", &payout(&house)).await;
-    reach_quorum(&house, &server, &requested.text("proposal")).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let requested = server.post(&ian, "/transactions", "t", &payout(&home)).await;
+    reach_quorum(&home, &server, &requested.text("proposal")).await;
     let path = format!("/transactions/{}", requested.text("transaction"));
     let cancelled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "cancelled");
-    let account = server.get(&ian, &format!("/accounts/{}", house.account)).await;
+    let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["pending"], "0");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_booking_takes_effect_once() {
-    let house = booking_house();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let (limited, buyer) = token_for_one_client(&house, &server).await;
-    let seller = house.account.to_string();
+    let home = home_with_bookings();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let (limited, buyer) = token_for_one_client(&home, &server).await;
+    let seller = home.account.to_string();
     let body = booking(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
     server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role-missing");
     let first = server.post(&ian, "/proposals", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
-    let open = server.get(&house.token("bob"), "/approvals").await;
+    let open = server.get(&home.token("bob"), "/approvals").await;
     assert_eq!(open.body["items"][0]["proposal"], first.body["proposal"]);
-    reach_quorum(&house, &server, &first.text("proposal")).await;
+    reach_quorum(&home, &server, &first.text("proposal")).await;
     let second = server.post(&ian, "/proposals", "second", &body).await;
     second.is_problem(422, "refused/id-taken");
     assert_eq!(second.body["proposal"], first.body["proposal"]);
@@ -142,38 +141,38 @@ async fn a_booking_takes_effect_once() {
 /// The rules refuse it, because its accounts don't exist.
 #[tokio::test]
 async fn the_longest_booking_fits_into_a_request() {
-    let house = booking_house();
-    let server = house.serve().await;
+    let home = home_with_bookings();
+    let server = home.serve().await;
     let side = || {
         let part = |_| (Uuid::now_v7().to_string(), json!(u128::MAX.to_string()));
         Value::Object((0..500).map(part).collect::<Map<_, _>>())
     };
     let body = booking(&side(), &side());
-    let answer = server.post(&house.token("ian"), "/proposals", "b", &body).await;
+    let answer = server.post(&home.token("ian"), "/proposals", "b", &body).await;
     answer.is_problem(422, "refused/account-state");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_posting_tells_a_webhook_its_cause_and_amount() {
-    let house = booking_house();
+    let home = home_with_bookings();
     let (url, mut came) = receiver().await;
-    write_private(&house.path("erp.secret"), SECRET);
+    write_private(&home.path("erp.secret"), SECRET);
     let config = format!(
         "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
          events = [\"account.posted\"]\nallow_private = true\npayload = true\nafter = 0\n"
     );
-    let server = house.serve_with(&config).await;
-    let ian = house.token("ian");
+    let server = home.serve_with(&config).await;
+    let ian = home.token("ian");
     let (_, credited) = came.recv().await.unwrap();
     let deposit = &server.get(&ian, "/deposits").await.body["items"][0];
     assert_eq!(credited["data"]["ids"]["deposit"], deposit["deposit"]);
     assert_eq!(credited["data"]["payload"]["entries"][0]["amount"], deposit["amount"]);
-    let (_, buyer) = token_for_one_client(&house, &server).await;
-    let seller = house.account.to_string();
+    let (_, buyer) = token_for_one_client(&home, &server).await;
+    let seller = home.account.to_string();
     let body = booking(&json!({ &seller: "7" }), &json!({ &buyer: "7" }));
     let proposed = server.post(&ian, "/proposals", "b", &body).await;
-    reach_quorum(&house, &server, &proposed.text("proposal")).await;
+    reach_quorum(&home, &server, &proposed.text("proposal")).await;
     let (_, booked) = came.recv().await.unwrap();
     assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
     assert_eq!(booked["data"]["payload"]["cause"]["booking"]["reference"], "trades");
@@ -182,22 +181,22 @@ async fn a_posting_tells_a_webhook_its_cause_and_amount() {
 
 #[tokio::test]
 async fn a_deposit_is_hidden_from_other_clients() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let listed = &server.get(&ian, "/deposits").await.body["items"][0];
     let path = format!("/deposits/{}", listed["deposit"].as_str().unwrap());
     assert_eq!(&server.get(&ian, &path).await.body, listed);
-    let (limited, _) = token_for_one_client(&house, &server).await;
+    let (limited, _) = token_for_one_client(&home, &server).await;
     server.get(&limited, &path).await.is_problem(404, "not-found");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_mistyped_id_opens_no_client() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let body = json!({ "asset": "litecoin-regtest/ltc", "client": Uuid::now_v7().to_string() });
-    server.post(&house.token("ian"), "/accounts", "a", &body).await.is_problem(404, "not-found");
+    server.post(&home.token("ian"), "/accounts", "a", &body).await.is_problem(404, "not-found");
     server.stop().await;
 }

@@ -3,25 +3,24 @@
 use std::{path::Path, time::Instant};
 
 use serde_json::{Value, json};
-use strongroom_commands::Request;
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
-    Actor, Amount, Command, DifferenceId, Network,
+    Amount, Command, DifferenceId, Network,
     charter::Role,
     deposit::BlockRef,
-    proposal::Subject,
     reconciliation::{DifferenceFound, DifferenceKind},
 };
 use strongroom_projections::TRANSFERS;
 
-use crate::house::{House, PEOPLE, admin, approve, payment, person};
+use crate::home::{ServerHome, admin, payment, person};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
-    let house = House::new();
-    let server = house.serve().await;
-    let cyd = house.token("cyd");
-    let ian = house.token("ian");
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let cyd = home.token("cyd");
+    let ian = home.token("ian");
+    let body = payment(home.account, home.wallet, 5000, &home.allowed);
     // Cyd can't answer her own.
     for number in 0..100 {
         let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body).await;
@@ -38,28 +37,28 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
 
 #[tokio::test]
 async fn people_are_named_beside_the_statement_until_erasure() {
-    let house = House::new();
-    let path = |name: &str| house.path(name).display().to_string();
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).display().to_string();
     let file = path("names.json");
     let store = |names: Value| {
         std::fs::write(&file, names.to_string()).unwrap();
-        admin(&["names", &file, "--config", &house.server_config()])
+        admin(&["names", &file, "--config", &home.server_config()])
     };
-    let server = house.serve().await;
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
-    let response = server.post(&house.token("cyd"), "/transactions", "asked", &body).await;
+    let server = home.serve().await;
+    let body = payment(home.account, home.wallet, 5000, &home.allowed);
+    let response = server.post(&home.token("cyd"), "/transactions", "asked", &body).await;
     let proposal = response.text("proposal");
     let read = async || {
-        let page = server.raw(&format!("/approvals/{proposal}"), Some(&house.token("ada"))).await;
+        let page = server.raw(&format!("/approvals/{proposal}"), Some(&home.token("ada"))).await;
         page.text()
     };
-    let cyd = PEOPLE[2].1;
+    let cyd = &person("cyd").to_string();
     store(json!({ cyd: "Cyd <b>Charisse</b>" })).unwrap();
     let page = read().await;
     let named = format!("<dt>Cyd &lt;b&gt;Charisse&lt;/b&gt;</dt><dd><code>{cyd}</code></dd>");
     assert!(page.contains(&named), "{page}");
     for file in ["data/state.db", "data/state.db-wal"] {
-        let stored = std::fs::read(house.path(file)).unwrap();
+        let stored = std::fs::read(home.path(file)).unwrap();
         assert!(!String::from_utf8_lossy(&stored).contains("Charisse"), "it must be encrypted");
     }
 
@@ -178,17 +177,17 @@ fn paths(transfer: &Value) -> Vec<String> {
 #[tokio::test]
 async fn pages_stay_small_however_many_withdrawals_there_are() {
     let copies = std::env::var("BENCH_WITHDRAWALS").map_or(1_000, |count| count.parse().unwrap());
-    let house = House::new();
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let server = house.serve().await;
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let home = ServerHome::new();
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let server = home.serve().await;
+    let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "asked", &body).await;
     let path = format!("/transactions/{}", response.text("transaction"));
     let transfer = server.get(&eve, &path).await.body["transaction"].clone();
     server.stop().await;
-    add_withdrawals(&house.path("data/read.db"), copies);
-    let server = house.serve().await;
+    add_withdrawals(&home.path("data/read.db"), copies);
+    let server = home.serve().await;
     let deposits = server.get(&eve, "/deposits").await;
     let deposit = format!("/deposits/{}", deposits.body["items"][0]["deposit"].as_str().unwrap());
     for path in paths(&transfer).into_iter().chain([deposit]) {
@@ -204,11 +203,11 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
 
 #[tokio::test]
 async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
-    let house = House::new();
-    let officer = house.token_as(Role::Officer);
-    let server = house.serve().await;
-    let eve = house.token("eve");
-    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let home = ServerHome::new();
+    let officer = home.token_as(Role::Officer);
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     let client = account.body["account"]["client"].as_str().unwrap();
     let read = async |path: &str| server.raw(path, Some(&eve)).await.text();
     assert!(!read("/clients").await.contains(">Frozen<"));
@@ -225,19 +224,19 @@ async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
 /// It still shows what stops withdrawals.
 #[tokio::test]
 async fn a_page_says_that_the_newest_entries_are_missing() {
-    let house = House::new();
-    let server = house.serve().await;
-    let read = async || server.raw("/security", Some(&house.token("eve"))).await.text();
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let read = async || server.raw("/security", Some(&home.token("eve"))).await.text();
     let notice = "The newest log entries aren’t shown yet";
     assert!(!read().await.contains(notice));
     // Nobody else can write to the reports meanwhile, so they fall behind the log.
-    let reports = rusqlite::Connection::open(house.path("data/read.db")).unwrap();
+    let reports = rusqlite::Connection::open(home.path("data/read.db")).unwrap();
     reports.execute_batch("BEGIN IMMEDIATE").unwrap();
     let label =
-        json!({ "labelled": format!("account-{}", house.account), "label": "Aurora Capital" });
-    server.post(&house.token("ian"), "/labels", "label", &label).await;
+        json!({ "labelled": format!("account-{}", home.account), "label": "Aurora Capital" });
+    server.post(&home.token("ian"), "/labels", "label", &label).await;
     let page = read().await;
-    let custody = server.raw("/withdrawals", Some(&house.token("eve"))).await;
+    let custody = server.raw("/withdrawals", Some(&home.token("eve"))).await;
     reports.execute_batch("ROLLBACK").unwrap();
     assert_eq!(custody.status, 503);
     let custody = custody.text();
@@ -250,14 +249,14 @@ async fn a_page_says_that_the_newest_entries_are_missing() {
 /// It shows what was typed as text.
 #[tokio::test]
 async fn a_search_finds_whatever_has_an_id() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let search = async |text: &str| {
-        let page = server.raw(&format!("/search?text={text}"), Some(&house.token("ian"))).await;
+        let page = server.raw(&format!("/search?text={text}"), Some(&home.token("ian"))).await;
         page.text()
     };
-    let page = search(&house.wallet.to_string()).await;
-    assert!(page.contains(&format!("href=\"/wallets/{}\"", house.wallet)), "{page}");
+    let page = search(&home.wallet.to_string()).await;
+    assert!(page.contains(&format!("href=\"/wallets/{}\"", home.wallet)), "{page}");
     let page = search("%22%3E%3Cscript%3E").await;
     assert!(
         page.contains("Nothing has this") && page.contains("&quot;&gt;&lt;script&gt;"),
@@ -268,9 +267,9 @@ async fn a_search_finds_whatever_has_an_id() {
 
 #[tokio::test]
 async fn an_administrator_begins_at_the_page_about_security() {
-    let house = House::new();
-    let server = house.serve().await;
-    let page = server.raw("/", Some(&house.token("kim"))).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let page = server.raw("/", Some(&home.token("kim"))).await;
     assert_eq!(page.status, 200);
     let page = page.text();
     assert!(page.contains("All withdrawals are stopped."), "{page}");
@@ -287,15 +286,15 @@ pub(crate) fn proposal(page: &str, kind: &str) -> Value {
 
 #[tokio::test]
 async fn an_officer_proposes_what_the_compliance_server_links_to() {
-    let house = House::new();
+    let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let governance = json!({ "change-governance": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    house.agree(vec![serde_json::from_value(governance).unwrap()]);
-    let officer = house.token_as(Role::Compliance);
-    let server = house.serve().await;
+    home.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let officer = home.token_as(Role::Compliance);
+    let server = home.serve().await;
     let read = async |path: &str| server.raw(path, Some(&officer)).await.text();
     let record = "07".repeat(32);
     let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
@@ -309,16 +308,15 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
 
 #[tokio::test]
 async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
-    let house = House::new();
-    house.with_bus(async |bus| {
-        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-        policy.version += 1;
-        policy.confirmations.insert(Network::TRON_NILE, 32);
-        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
+    let home = ServerHome::new();
+    home.with_bus(async |bus| {
+        bus.change_policy(|policy| {
+            policy.confirmations.insert(Network::TRON_NILE, 32);
+        })
+        .await;
     });
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let read = async |path: &str| server.raw(path, Some(&ian)).await.text();
     let choices = read("/wallets/new").await;
     assert_eq!(choices.matches("(preview)").count(), 1, "{choices}");
@@ -330,11 +328,11 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
 
 #[tokio::test]
 async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
-    let house = House::new();
+    let home = ServerHome::new();
     let all_pages_say = async |expected: &str| {
-        let server = house.serve().await;
+        let server = home.serve().await;
         for path in ["/", "/compliance"] {
-            let page = server.raw(path, Some(&house.token("eve"))).await.text();
+            let page = server.raw(path, Some(&home.token("eve"))).await.text();
             assert!(page.contains(expected) && !page.contains("are covered"), "{page}");
         }
         server.stop().await;
@@ -342,7 +340,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     all_pages_say("not verified on chain").await;
 
     let kind = DifferenceKind::Balance {
-        wallet: house.wallet,
+        wallet: home.wallet,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         ledger: Amount::new(100_000_000),
         chain: Amount::new(25_000_000),
@@ -352,8 +350,8 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     let difference = DifferenceId(uuid::Uuid::now_v7());
     let command =
         Command::FindDifference(DifferenceFound { difference, kind, owner: person("eve") });
-    house.with_bus(async move |bus| {
-        bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+    home.with_bus(async move |bus| {
+        bus.run(command).await;
     });
     all_pages_say("Shortfall: wallets hold 0.75").await;
 }

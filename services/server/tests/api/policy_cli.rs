@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::house::{House, admin, cli, payment};
+use crate::home::{ServerHome, admin, cli, payment};
 
 fn text(path: &Path) -> String {
     path.to_str().unwrap().to_owned()
@@ -10,14 +10,14 @@ fn text(path: &Path) -> String {
 
 #[tokio::test]
 async fn a_dry_run_decides_about_all_past_requests() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let good = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let good = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     assert_eq!(server.post(&ian, "/transactions", "a", &good).await.status, 202);
-    let refused = payment(house.account, house.wallet, 5_000, &house.stranger);
+    let refused = payment(home.account, home.wallet, 5_000, &home.stranger);
     assert_eq!(server.post(&ian, "/transactions", "b", &refused).await.status, 422);
-    let policy = house.path("proposed.toml");
+    let policy = home.path("proposed.toml");
     let proposed = "schema = 1\nproposals-stay-open = \"1h\"\n[confirmations]\nlitecoin-regtest = 6\n\
                     [[rule]]\nid = \"nothing-large\"\npermit = true\n\
                     [[rule]]\nid = \"small\"\nover = \"0.005 litecoin-regtest/ltc\"\nforbid = true\n\
@@ -25,7 +25,7 @@ async fn a_dry_run_decides_about_all_past_requests() {
                     [[rule]]\nid = \"fees\"\nfee-cap = { max = \"0.001 litecoin-regtest/ltc\" }\n";
     fs::write(&policy, proposed).unwrap();
     let policy = text(&policy);
-    let config = house.server_config();
+    let config = home.server_config();
     // While the server runs.
     let result = admin(&["policy", "dry-run", &policy, "--config", &config]).unwrap();
     let result = result.as_str().unwrap();
@@ -37,18 +37,18 @@ async fn a_dry_run_decides_about_all_past_requests() {
 
 #[tokio::test]
 async fn a_policy_file_is_proposed_as_the_next_version() {
-    let house = House::new();
-    let server = house.serve().await;
-    let config = house.server_config();
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let config = home.server_config();
     let in_force = admin(&["policy", "show", "--config", &config]).unwrap();
     let more = "[[rule]]\nid = \"pause\"\ndelay = \"1h\"\n";
-    let policy = house.path("proposed.toml");
+    let policy = home.path("proposed.toml");
     fs::write(&policy, format!("{}\n{more}", in_force.as_str().unwrap())).unwrap();
     let policy = text(&policy);
-    let user_config = text(&house.user_config("ian", &server.url));
+    let user_config = text(&home.user_config("ian", &server.url));
     let propose = ["policy", "propose", &policy, "--config", &user_config];
     let proposal = cli(&propose).unwrap()["proposal"].as_str().unwrap().to_owned();
-    let approval = server.get(&house.token("bob"), &format!("/approvals/{proposal}")).await;
+    let approval = server.get(&home.token("bob"), &format!("/approvals/{proposal}")).await;
     let statement = approval.text("statement");
     assert!(statement.contains("pause"), "{statement}");
     server.stop().await;

@@ -1,13 +1,13 @@
 //! Every kind of failure has its own stable type.
 
-use crate::house::{House, payment};
+use crate::home::{ServerHome, payment};
 use serde_json::json;
 
 #[tokio::test]
 async fn errors_about_malformed_requests_say_what_would_be_right() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let unknown = json!({ "asset": "litecoin-regtest/ltc", "colour": "red" });
     let answer = server.post(&ian, "/accounts", "1", &unknown).await;
     answer.is_problem(400, "malformed");
@@ -37,9 +37,9 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
 
 #[tokio::test]
 async fn missing_data_and_wrong_methods_have_different_errors() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     for list in ["accounts", "keys", "wallets", "transactions", "approvals"] {
         let path = format!("/{list}/00000000-0000-7000-8000-00000000ffff");
         server.get(&eve, &path).await.is_problem(404, "not-found");
@@ -51,28 +51,28 @@ async fn missing_data_and_wrong_methods_have_different_errors() {
 
 #[tokio::test]
 async fn a_refusal_contains_the_rules_id() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let ask = async |key: &str, amount: u64, to| {
-        let body = payment(house.account, house.wallet, amount, to);
+        let body = payment(home.account, home.wallet, amount, to);
         server.post(&ian, "/transactions", key, &body).await
     };
     // The policy allows payments up to 0.5 LTC, and the account has 1 LTC.
-    let above = ask("1", 50_000_001, &house.allowed).await;
+    let above = ask("1", 50_000_001, &home.allowed).await;
     above.is_problem(422, "refused/amount-tier");
-    let mut other = payment(house.account, house.wallet, 5000, &house.allowed);
+    let mut other = payment(home.account, home.wallet, 5000, &home.allowed);
     other["destination"] = "rltc1nonsense".into();
     let nonsense = server.post(&ian, "/transactions", "2", &other).await;
     nonsense.is_problem(422, "refused/address-invalid");
     for (key, amount) in [("3", 50_000_000), ("4", 49_000_000)] {
-        assert_eq!(ask(key, amount, &house.allowed).await.status, 202);
+        assert_eq!(ask(key, amount, &home.allowed).await.status, 202);
     }
-    let overdrawn = ask("5", 2_000_000, &house.allowed).await;
+    let overdrawn = ask("5", 2_000_000, &home.allowed).await;
     overdrawn.is_problem(422, "refused/account-overdraw");
     // A key in an HSM has one address. Its account gets the same one again, and no other account
     // gets it.
-    let wallet = json!({ "network": "ethereum-dev", "key": house.hsm_key });
+    let wallet = json!({ "network": "ethereum-dev", "key": home.hsm_key });
     let wallet = server.post(&ian, "/wallets", "6", &wallet).await;
     let account =
         server.post(&ian, "/accounts", "7", &json!({ "asset": "ethereum-dev/eth" })).await;
@@ -92,11 +92,11 @@ async fn a_refusal_contains_the_rules_id() {
 /// The server gives a reason.
 #[tokio::test]
 async fn a_log_that_accepts_no_more_entries_stops_the_server() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     assert_eq!(server.send("GET", "/readyz", &[], "").await.status, 200);
-    let vandal = rusqlite::Connection::open(house.path("data/log.db")).unwrap();
+    let vandal = rusqlite::Connection::open(home.path("data/log.db")).unwrap();
     vandal.execute_batch("DROP TABLE entries").unwrap();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let answer = server.post(&ian, "/accounts", "1", &body).await;

@@ -14,15 +14,13 @@ use axum::{
 };
 use serde_json::{Value, json};
 use strongroom_cli::{Approve, UserConfigFile};
-use strongroom_commands::Request;
-use strongroom_domain::{
-    AccountId, Actor, ClientId, Command, Date, Network, Timestamp, proposal::Subject,
-};
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_domain::{AccountId, Date, Network, Timestamp};
 use strongroom_eventlog::{Entry, Payload, leaf_hash};
 use strongroom_service::clock;
 use uuid::Uuid;
 
-use crate::house::{House, Running, approve, payment, person};
+use crate::home::{Running, ServerHome, payment};
 
 /// Stands between the program and the server, and is also the accounting system.
 struct LyingProxy {
@@ -65,9 +63,9 @@ async fn pass_on(
     answer
 }
 
-/// A house whose policy lets the board approve bookings.
-struct ProxiedHouse {
-    house: House,
+/// A server whose policy lets the board approve bookings.
+struct ProxiedServer {
+    home: ServerHome,
     server: Running,
     other_account: AccountId,
     proxy: Arc<LyingProxy>,
@@ -137,26 +135,14 @@ async fn until(mut is_done: impl FnMut() -> bool) {
     }
 }
 
-impl ProxiedHouse {
+impl ProxiedServer {
     async fn open() -> Self {
-        let house = House::new();
-        let other_account = AccountId(Uuid::now_v7());
-        house.with_bus(async move |bus| {
-            let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
-            policy.version += 1;
-            policy.bookings = vec!["2 of board".parse().unwrap()];
-            let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-            let open = Command::OpenAccount {
-                account: other_account,
-                client: ClientId(Uuid::now_v7()),
-                asset: Network::LITECOIN_REGTEST.native_asset(),
-                person: person("ian"),
-            };
-            for command in [Command::EnactPolicy { proposal }, open] {
-                bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
-            }
+        let home = ServerHome::new();
+        let other_account = home.with_bus(async |bus| {
+            bus.change_policy(|policy| policy.bookings = vec!["2 of board".parse().unwrap()]).await;
+            bus.open_account(Network::LITECOIN_REGTEST).await
         });
-        let server = house.serve().await;
+        let server = home.serve().await;
         let proxy = Arc::new(LyingProxy {
             client: reqwest::Client::builder().no_proxy().build().unwrap(),
             server: server.url.clone(),
@@ -168,7 +154,7 @@ impl ProxiedHouse {
         let proxy_url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(pass_on).with_state(Arc::clone(&proxy));
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        Self { house, server, other_account, proxy, proxy_url }
+        Self { home, server, other_account, proxy, proxy_url }
     }
 
     fn answer_with(&self, path: &str, status: StatusCode, body: String) {
@@ -181,7 +167,7 @@ impl ProxiedHouse {
 
     /// Returns a payout of today, which the accounting system doesn't have yet.
     fn payout(&self, reference: &str, amount: u64) -> Value {
-        let mut body = payment(self.house.account, self.house.wallet, amount, &self.house.allowed);
+        let mut body = payment(self.home.account, self.home.wallet, amount, &self.home.allowed);
         body["reference"] = reference.into();
         body["ordered"] = json!(Date::of(clock::now()));
         body
@@ -190,7 +176,7 @@ impl ProxiedHouse {
     fn booking(&self, reference: &str, amount: &str) -> Value {
         json!({ "subject": { "book": {
             "reference": reference, "ordered": Date::of(clock::now()),
-            "from": { self.house.account.to_string(): amount },
+            "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },
         }}})
     }
@@ -198,7 +184,7 @@ impl ProxiedHouse {
     /// Returns the body of the response.
     async fn post(&self, path: &str, body: &Value) -> Value {
         let key = Uuid::now_v7().to_string();
-        self.server.post(&self.house.token("ian"), path, &key, body).await.body
+        self.server.post(&self.home.token("ian"), path, &key, body).await.body
     }
 
     /// Requests a payout or a booking, and returns its proposal.
@@ -214,7 +200,7 @@ impl ProxiedHouse {
         let response = self.post("/transactions", &self.payout(reference, 2_000_000)).await;
         let text = |field: &str| response[field].as_str().unwrap().to_owned();
         let proposal = text("proposal");
-        let ada = self.house.token("ada");
+        let ada = self.home.token("ada");
         let approval = self.server.get(&ada, &format!("/approvals/{proposal}")).await.body;
         let (_, end) = approval["statement"].as_str().unwrap().rsplit_once("entry ").unwrap();
         let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
@@ -227,7 +213,7 @@ impl ProxiedHouse {
     /// Returns the answer that the log has of the program, or null.
     async fn recorded_answer(&self, proposal: &str) -> Value {
         let path = format!("/approvals/{proposal}");
-        let shown = self.server.get(&self.house.token("ian"), &path).await;
+        let shown = self.server.get(&self.home.token("ian"), &path).await;
         shown.body["proposal"]["answers"][0]["answer"].clone()
     }
 
@@ -252,7 +238,7 @@ impl ProxiedHouse {
         let arguments = Approve {
             proposals: Vec::new(),
             waiting: false,
-            config: UserConfigFile { config: Some(self.house.user_config("ada", &self.proxy_url)) },
+            config: UserConfigFile { config: Some(self.home.user_config("ada", &self.proxy_url)) },
             decline: false,
             yes: false,
             follow: true,
@@ -267,9 +253,9 @@ impl ProxiedHouse {
 
 #[tokio::test]
 async fn a_program_approves_orders_and_declines_changed_ones() {
-    let proxied = ProxiedHouse::open().await;
+    let proxied = ProxiedServer::open().await;
     // The account that pays is called like another one's id.
-    let labelled = format!("account-{}", proxied.house.account);
+    let labelled = format!("account-{}", proxied.home.account);
     let label = json!({ "labelled": labelled, "label": proxied.other_account });
     let labelling = proxied.post("/labels", &label).await;
     assert!(labelling["detail"].is_null(), "{labelling}");
@@ -278,7 +264,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
         ("fee_cap", Value::Null, "approve"),
         ("amount", json!("1000"), "decline"),
         ("account", json!(proxied.other_account), "decline"),
-        ("destination", json!(proxied.house.stranger), "decline"),
+        ("destination", json!(proxied.home.stranger), "decline"),
     ] {
         let payout = proxied.payout(field, 1_000_000);
         proxied.show(&format!("/orders/{field}"), &with(&payout, &format!("/{field}"), ordered));
@@ -310,7 +296,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
 
 #[tokio::test]
 async fn a_program_signs_nothing_if_the_server_lies() {
-    let proxied = ProxiedHouse::open().await;
+    let proxied = ProxiedServer::open().await;
     // This one is as it was ordered. It is withdrawn, and the server shows its parts instead of others'.
     let honest = proxied.request_shown("honest", 2_000_000).await;
     proxied.post(&format!("/transactions/{}/cancel", honest.transfer), &json!({})).await;
@@ -347,7 +333,7 @@ async fn a_program_signs_nothing_if_the_server_lies() {
 
 #[tokio::test]
 async fn a_program_signs_no_list_with_an_unchecked_entry() {
-    let proxied = ProxiedHouse::open().await;
+    let proxied = ProxiedServer::open().await;
     let honest = proxied.request_shown("honest", 2_000_000).await;
     // The program compares a false entry with the order, and then gets the true list from the server.
     let changed = proxied.request_shown("changed", 1_000_000).await;
@@ -362,7 +348,7 @@ async fn a_program_signs_no_list_with_an_unchecked_entry() {
 
 #[tokio::test]
 async fn a_signature_for_a_false_entry_is_worthless() {
-    let proxied = ProxiedHouse::open().await;
+    let proxied = ProxiedServer::open().await;
     let payout = proxied.request_shown("payout", 1_000_000).await;
     proxied.show(&payout.entry_path, &payout.false_entry());
     let approval = payout.approval_naming(&payout.false_entry());
@@ -377,9 +363,9 @@ async fn a_signature_for_a_false_entry_is_worthless() {
 
 #[tokio::test]
 async fn a_program_signs_nothing_until_it_has_the_order() {
-    let proxied = ProxiedHouse::open().await;
-    let house = &proxied.house;
-    let without_reference = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let proxied = ProxiedServer::open().await;
+    let home = &proxied.home;
+    let without_reference = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let mut proposals = vec![proxied.request(&without_reference).await];
     let order = |reference: &str| proxied.payout(reference, 1_000_000);
     let answers = [
@@ -413,7 +399,7 @@ async fn a_program_signs_nothing_until_it_has_the_order() {
 
 #[tokio::test]
 async fn a_program_signs_nothing_while_the_accounting_is_down() {
-    let proxied = ProxiedHouse::open().await;
+    let proxied = ProxiedServer::open().await;
     let proposal = proxied.request(&proxied.payout("payout", 1_000_000)).await;
     let nobody = "http://127.0.0.1:1/orders".to_owned();
     proxied.follow_asking(nobody, proxied.await_retry(&proposal)).await;

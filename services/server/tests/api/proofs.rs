@@ -11,42 +11,42 @@ use strongroom_eventlog::{
 };
 use strongroom_server::{ServeError, Server, data_directory::DataDirectory};
 
-use crate::house::{House, Running, Witnesses, payment};
+use crate::home::{Running, ServerHome, Witnesses, payment};
 
 /// The log's public keys, which its witnesses know.
-fn log_of(house: &House, origin: &str) -> LogVerifier {
-    let identity = DataDirectory::open(&house.path("data")).unwrap().identity().unwrap();
+fn log_of(home: &ServerHome, origin: &str) -> LogVerifier {
+    let identity = DataDirectory::open(&home.path("data")).unwrap().identity().unwrap();
     let name = KeyName::new(origin).unwrap();
     LogVerifier::new(&name, identity.log_key.as_slice(), identity.log_key_ml_dsa_44.as_slice())
         .unwrap()
 }
 
 /// The origin, from the draft that was founded.
-pub(crate) fn origin(house: &House) -> String {
+pub(crate) fn origin(home: &ServerHome) -> String {
     let draft: serde_json::Value =
-        serde_json::from_slice(&fs::read(house.path("draft.json")).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(home.path("draft.json")).unwrap()).unwrap();
     format!("strongroom/{}", draft["charter"]["log"].as_str().unwrap())
 }
 
 /// Starts a server, and the outside witnesses without which no checkpoint counts.
-pub(crate) async fn witnessed(house: &House, more: &str) -> (Running, Witnesses) {
-    let witnesses = Witnesses::start(log_of(house, &origin(house))).await;
-    let server = house.serve_with(&format!("{}{more}", witnesses.configuration())).await;
+pub(crate) async fn witnessed(home: &ServerHome, more: &str) -> (Running, Witnesses) {
+    let witnesses = Witnesses::start(log_of(home, &origin(home))).await;
+    let server = home.serve_with(&format!("{}{more}", witnesses.configuration())).await;
     (server, witnesses)
 }
 
 /// The keys of the log and its witnesses, and how many of them must cosign. It has nothing to do with payments.
-pub(crate) async fn policy(server: &Running, house: &House) -> WitnessPolicy {
-    let told = server.raw("/api/v1/log/policy", Some(&house.token("eve"))).await;
+pub(crate) async fn policy(server: &Running, home: &ServerHome) -> WitnessPolicy {
+    let told = server.raw("/api/v1/log/policy", Some(&home.token("eve"))).await;
     assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
     told.text().parse().unwrap()
 }
 
 /// The newest checkpoint, verified, once it covers the whole log.
-async fn covered(server: &Running, house: &House, policy: &WitnessPolicy) -> (u64, Note) {
-    let end = server.get(&house.token("eve"), "/log/head").await.body["position"].as_u64().unwrap();
+async fn covered(server: &Running, home: &ServerHome, policy: &WitnessPolicy) -> (u64, Note) {
+    let end = server.get(&home.token("eve"), "/log/head").await.body["position"].as_u64().unwrap();
     // A receipt is answered when its entry is covered.
-    server.raw(&format!("/api/v1/receipts/{end}"), Some(&house.token("eve"))).await;
+    server.raw(&format!("/api/v1/receipts/{end}"), Some(&home.token("eve"))).await;
     let told = server.raw("/checkpoint", None).await;
     assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
     assert_eq!(told.cache, "no-cache");
@@ -58,11 +58,11 @@ async fn covered(server: &Running, house: &House, policy: &WitnessPolicy) -> (u6
 
 #[tokio::test]
 async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
-    let house = House::new();
-    let (server, witnesses) = witnessed(&house, "").await;
-    let policy = policy(&server, &house).await;
-    let bob = house.token("bob");
-    let (size, _) = covered(&server, &house, &policy).await;
+    let home = ServerHome::new();
+    let (server, witnesses) = witnessed(&home, "").await;
+    let policy = policy(&server, &home).await;
+    let bob = home.token("bob");
+    let (size, _) = covered(&server, &home, &policy).await;
     let page = server.get(&bob, "/events?limit=100").await;
     for event in page.body["items"].as_array().unwrap() {
         let position = event["position"].as_u64().unwrap();
@@ -88,15 +88,15 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
 
 #[tokio::test]
 async fn all_receipts_of_a_transfer_come_in_one_file() {
-    let house = House::new();
-    let (server, _witnesses) = witnessed(&house, "").await;
-    let policy = policy(&server, &house).await;
-    let eve = house.token("eve");
-    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
-    let response = server.post(&house.token("ian"), "/transactions", "t", &body).await;
+    let home = ServerHome::new();
+    let (server, _witnesses) = witnessed(&home, "").await;
+    let policy = policy(&server, &home).await;
+    let eve = home.token("eve");
+    let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
+    let response = server.post(&home.token("ian"), "/transactions", "t", &body).await;
     let proposal = response.text("proposal");
-    let answer = server.signed(&house, "bob", &proposal).await;
-    server.post(&house.token("bob"), &format!("/approvals/{proposal}"), "a", &answer).await;
+    let answer = server.signed(&home, "bob", &proposal).await;
+    server.post(&home.token("bob"), &format!("/approvals/{proposal}"), "a", &answer).await;
     let path = format!("/transactions/{}", response.text("transaction"));
     let story = server.get(&eve, &path).await;
     let told = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;
@@ -110,7 +110,7 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
     assert_eq!(entries.len(), 2);
     assert_eq!(proven.collect::<Vec<_>>(), entries);
     server
-        .get(&eve, &format!("/transactions/{}/receipts", house.account))
+        .get(&eve, &format!("/transactions/{}/receipts", home.account))
         .await
         .is_problem(404, "not-found");
     server.stop().await;
@@ -118,10 +118,10 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
 
 #[tokio::test]
 async fn the_server_checks_controls_by_itself() {
-    let house = House::new();
+    let home = ServerHome::new();
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit/controls");
-    let server = house.serve_with(&format!("[controls]\nfolder = {folder:?}\n")).await;
-    let eve = house.token("eve");
+    let server = home.serve_with(&format!("[controls]\nfolder = {folder:?}\n")).await;
+    let eve = home.token("eve");
     let report = loop {
         let report = server.get(&eve, "/controls").await;
         if report.status == 200 {
@@ -134,16 +134,16 @@ async fn the_server_checks_controls_by_itself() {
     assert_eq!(report["log"]["genesis"], first.body["items"][0]["leaf"]);
     assert!(report["controls"].as_array().unwrap().len() > 20);
     server.stop().await;
-    let refused = house.refused_with("[controls]\nfolder = \"data\"\n").await;
+    let refused = home.refused_with("[controls]\nfolder = \"data\"\n").await;
     assert!(refused.contains("there is no control here"), "{refused}");
 }
 
 #[tokio::test]
 async fn anybody_can_rebuild_the_tree_from_its_tiles() {
-    let house = House::new();
-    let (server, _witnesses) = witnessed(&house, "").await;
-    let policy = policy(&server, &house).await;
-    let (size, note) = covered(&server, &house, &policy).await;
+    let home = ServerHome::new();
+    let (server, _witnesses) = witnessed(&home, "").await;
+    let policy = policy(&server, &home).await;
+    let (size, note) = covered(&server, &home, &policy).await;
     let mut tiles = Vec::new();
     for tile in root_tiles(size) {
         let told = server.raw(&format!("/tile/{tile}"), None).await;
@@ -159,8 +159,8 @@ async fn anybody_can_rebuild_the_tree_from_its_tiles() {
     let path = leaves.0.to_string();
     let path = format!("/tile/entries/{}", path.strip_prefix("0/").unwrap());
     assert_eq!(server.raw(&path, None).await.status, 401);
-    assert_eq!(server.raw(&path, Some(&house.token("bob"))).await.status, 403);
-    let told = server.raw(&path, Some(&house.token("eve"))).await;
+    assert_eq!(server.raw(&path, Some(&home.token("bob"))).await.status, 403);
+    let told = server.raw(&path, Some(&home.token("eve"))).await;
     assert_eq!(told.cache, "private, max-age=31536000, immutable");
     let mut rest = told.bytes.as_slice();
     let mut hashes = Vec::new();
@@ -175,10 +175,10 @@ async fn anybody_can_rebuild_the_tree_from_its_tiles() {
 
 #[tokio::test]
 async fn missing_tiles_and_receipts_are_not_found() {
-    let house = House::new();
-    let (server, _witnesses) = witnessed(&house, "[transparency]\npublic_entries = true\n").await;
-    let policy = policy(&server, &house).await;
-    let (size, _) = covered(&server, &house, &policy).await;
+    let home = ServerHome::new();
+    let (server, _witnesses) = witnessed(&home, "[transparency]\npublic_entries = true\n").await;
+    let policy = policy(&server, &home).await;
+    let (size, _) = covered(&server, &home, &policy).await;
     let wider = Tile { level: 0, index: 0, width: u16::try_from(size).unwrap() + 1 };
     for path in [format!("/tile/{wider}"), "/tile/1/000".to_owned(), "/tile/0/x001/000".to_owned()]
     {
@@ -191,7 +191,7 @@ async fn missing_tiles_and_receipts_are_not_found() {
     // Public, as configured.
     assert_eq!(server.raw("/tile/entries/000.p/1", None).await.status, 200);
     assert_eq!(server.raw("/tile/entries/x001/000", None).await.status, 404);
-    let eve = house.token("eve");
+    let eve = home.token("eve");
     for position in ["0", "999999"] {
         server.get(&eve, &format!("/receipts/{position}")).await.is_problem(404, "not-found");
     }
@@ -213,9 +213,9 @@ async fn missing_tiles_and_receipts_are_not_found() {
 /// It serves nevertheless.
 #[tokio::test]
 async fn a_server_without_witnesses_says_that_nothing_is_covered() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     let unavailable = server.get(&eve, "/receipts/1").await;
     unavailable.is_problem(503, "unavailable");
     assert!(unavailable.retry_after.is_some());
@@ -225,42 +225,42 @@ async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     assert!(ready.text().contains("no new checkpoint: 0 of 4 cosignatures"));
     assert_eq!(server.raw("/checkpoint", None).await.status, 503);
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
-    assert_eq!(server.post(&house.token("ian"), "/accounts", "k", &body).await.status, 201);
+    assert_eq!(server.post(&home.token("ian"), "/accounts", "k", &body).await.status, 201);
     server.stop().await;
 }
 
 /// That is the size that they cosigned last.
 #[tokio::test]
 async fn a_restarted_server_asks_witnesses_from_their_last_size() {
-    let house = House::new();
-    let (server, witnesses) = witnessed(&house, "").await;
-    let witness_policy = policy(&server, &house).await;
-    covered(&server, &house, &witness_policy).await;
+    let home = ServerHome::new();
+    let (server, witnesses) = witnessed(&home, "").await;
+    let witness_policy = policy(&server, &home).await;
+    covered(&server, &home, &witness_policy).await;
     server.stop().await;
     let before = witnesses.sizes();
-    let server = house.serve_with(&witnesses.configuration()).await;
+    let server = home.serve_with(&witnesses.configuration()).await;
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
-    assert_eq!(server.post(&house.token("ian"), "/accounts", "k", &body).await.status, 201);
-    let (size, _) = covered(&server, &house, &witness_policy).await;
+    assert_eq!(server.post(&home.token("ian"), "/accounts", "k", &body).await.status, 201);
+    let (size, _) = covered(&server, &home, &witness_policy).await;
     assert!(before.iter().all(|seen| *seen > 0 && *seen < size), "{before:?} {size}");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
-    let house = House::new();
-    let copy = fs::read(house.path("data/log.db")).unwrap();
-    let (server, witnesses) = witnessed(&house, "").await;
+    let home = ServerHome::new();
+    let copy = fs::read(home.path("data/log.db")).unwrap();
+    let (server, witnesses) = witnessed(&home, "").await;
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
-    server.post(&house.token("ian"), "/accounts", "k", &body).await;
-    let witness_policy = policy(&server, &house).await;
-    let (size, _) = covered(&server, &house, &witness_policy).await;
+    server.post(&home.token("ian"), "/accounts", "k", &body).await;
+    let witness_policy = policy(&server, &home).await;
+    let (size, _) = covered(&server, &home, &witness_policy).await;
     server.stop().await;
     for name in ["log.db-wal", "log.db-shm", "read.db", "read.db-wal", "read.db-shm"] {
-        let _ = fs::remove_file(house.path(&format!("data/{name}")));
+        let _ = fs::remove_file(home.path(&format!("data/{name}")));
     }
-    fs::write(house.path("data/log.db"), copy).unwrap();
-    let config = Config::read(&house.path("strongroom.toml")).unwrap();
+    fs::write(home.path("data/log.db"), copy).unwrap();
+    let config = Config::read(&home.path("strongroom.toml")).unwrap();
     let refused = Server::open(config).await.err().unwrap();
     let ServeError::Kept(KeptError::Older { end, cosigned }) = &refused else {
         panic!("{refused}")
@@ -275,9 +275,9 @@ async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
 /// server.
 #[tokio::test]
 async fn a_witness_that_the_charter_does_not_name_stops_no_server() {
-    let house = House::new();
+    let home = ServerHome::new();
     let stranger = "[[witnesses]]\nname = \"four.example\"\nurl = \"https://four.example\"\n";
-    let server = house.serve_with(stranger).await;
+    let server = home.serve_with(stranger).await;
     let missing = async {
         loop {
             let ready = server.raw("/readyz", None).await.text();
@@ -294,22 +294,22 @@ async fn a_witness_that_the_charter_does_not_name_stops_no_server() {
 
 #[tokio::test]
 async fn a_witness_is_reached_by_https() {
-    let house = House::new();
+    let home = ServerHome::new();
     let plain = "[[witnesses]]\nname = \"one.example\"\nurl = \"http://one.example\"\n";
-    let refused = house.refused_with(plain).await;
+    let refused = home.refused_with(plain).await;
     assert!(refused.contains("https://"), "{refused}");
 }
 
 #[tokio::test]
 async fn the_log_can_be_outside_of_the_data_directory() {
-    let house = House::new();
-    fs::create_dir(house.path("elsewhere")).unwrap();
-    fs::rename(house.path("data/log.db"), house.path("elsewhere/ledger.db")).unwrap();
-    let server = house.serve_with("[log_store]\nlocation = \"elsewhere/ledger.db\"\n").await;
-    let head = server.get(&house.token("eve"), "/log/head").await;
+    let home = ServerHome::new();
+    fs::create_dir(home.path("elsewhere")).unwrap();
+    fs::rename(home.path("data/log.db"), home.path("elsewhere/ledger.db")).unwrap();
+    let server = home.serve_with("[log_store]\nlocation = \"elsewhere/ledger.db\"\n").await;
+    let head = server.get(&home.token("eve"), "/log/head").await;
     assert!(head.body["position"].as_u64().unwrap() > 10);
     server.stop().await;
-    let refused = house.refused_with("[log_store]\nlocation = \"postgres://me:pw@host/db\"\n");
+    let refused = home.refused_with("[log_store]\nlocation = \"postgres://me:pw@host/db\"\n");
     let refused = refused.await;
     assert!(refused.contains("password") && !refused.contains("pw@"), "{refused}");
 }

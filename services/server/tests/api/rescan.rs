@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 use strongroom_chains::bitcoin::Chain;
 use strongroom_domain::Network;
 
-use crate::house::{House, Running, admin};
+use crate::home::{Running, ServerHome, admin};
 
 /// The heights of the blocks that the server has downloaded.
 type Downloads = Arc<Mutex<Vec<u64>>>;
 
 const TIP: u64 = 240;
 
-/// The block with the house's deposit has the hash that its log names.
+/// The block with the template's deposit has the hash that its log names.
 fn hash(height: u64) -> String {
     match height {
         0 => Chain::of(Network::LITECOIN_REGTEST).unwrap().genesis.to_owned(),
@@ -74,21 +74,21 @@ async fn until_at_tip(server: &Running) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_server_reads_no_block_again_until_a_rescan() {
-    let house = House::new();
+    let home = ServerHome::new();
     let downloads = Downloads::default();
     let config = node(Arc::clone(&downloads)).await;
     let take_downloads = || std::mem::take(&mut *downloads.lock().unwrap());
-    let run = |words: &[&str]| admin(&[words, &["--config", &house.server_config()]].concat());
-    let server = house.serve_with(&config).await;
+    let run = |words: &[&str]| admin(&[words, &["--config", &home.server_config()]].concat());
+    let server = home.serve_with(&config).await;
     until_at_tip(&server).await;
     assert_eq!(take_downloads(), (110..=TIP).collect::<Vec<_>>());
-    let backup = house.path("backup").display().to_string();
+    let backup = home.path("backup").display().to_string();
     run(&["backup", &backup]).unwrap();
     server.stop().await;
 
-    fs::remove_dir_all(house.path("data")).unwrap();
+    fs::remove_dir_all(home.path("data")).unwrap();
     run(&["restore", &backup]).unwrap();
-    let server = house.serve_with(&config).await;
+    let server = home.serve_with(&config).await;
     until_at_tip(&server).await;
     assert!(take_downloads().is_empty());
 

@@ -13,7 +13,7 @@ use strongroom_api::{
 use strongroom_credentials::TokenId;
 use strongroom_domain::{Timestamp, charter::Role};
 
-use crate::house::{House, PEOPLE};
+use crate::home::{PEOPLE, ServerHome, person};
 
 /// Nothing has this id.
 const ID: &str = "00000000-0000-7000-8000-00000000ffff";
@@ -25,7 +25,7 @@ fn concrete(path: &str) -> String {
     path.replace("{position}", "999999").replace("{*index}", "999")
 }
 
-/// A person of the house, who uses a token.
+/// A user who uses a token.
 fn caller(name: &str) -> Caller {
     let (_, id, roles) = PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
     let role = |name: &&str| match *name {
@@ -36,13 +36,13 @@ fn caller(name: &str) -> Caller {
     let via = Credential::Token(TokenId::parse("0011223344556677").unwrap());
     let roles = roles.iter().map(role).collect();
     let at = Timestamp::from_micros(0);
-    Caller { person: id.parse().unwrap(), roles, clients: None, via, at }
+    Caller { person: *id, roles, clients: None, via, at }
 }
 
 #[tokio::test]
 async fn every_route_does_what_the_policy_decides() {
-    let house = House::new();
-    let server = house.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
+    let home = ServerHome::new();
+    let server = home.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
     let policy = Authorisation::new(Settings::default(), permissions());
     for operation in TABLE.iter() {
         let name = operation.name;
@@ -65,7 +65,7 @@ async fn every_route_does_what_the_policy_decides() {
             }
             assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
             for person in ["ian", "bob", "eve"] {
-                let answer = ask(Some(&house.token(person))).await;
+                let answer = ask(Some(&home.token(person))).await;
                 let refused = answer.body["rule"] == "role-missing";
                 let may = policy.permits(&caller(person), name);
                 assert_eq!(refused, !may, "{person}: {method} {path}: {answer:?}");
@@ -79,15 +79,15 @@ async fn every_route_does_what_the_policy_decides() {
 
 #[tokio::test]
 async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let policy = Authorisation::new(Settings::default(), permissions());
     let subject = &document()["components"]["schemas"]["OpenProposal"]["properties"]["subject"];
     let mut refused_kinds = 0;
     for variant in subject["oneOf"].as_array().unwrap() {
         let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
         let body = json!({ "subject": { kind: question["examples"][0] } });
-        let answer = server.post(&house.token("ian"), "/proposals", kind, &body).await;
+        let answer = server.post(&home.token("ian"), "/proposals", kind, &body).await;
         let name = format!("propose-{kind}");
         let refusal = format!("{name} needs one of these roles");
         let is_refused =
@@ -123,13 +123,13 @@ fn call(field: &Value) -> String {
 
 #[tokio::test]
 async fn every_graphql_field_does_what_the_policy_decides() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let policy = Authorisation::new(Settings::default(), permissions());
     let type_fields =
         "{ fields { name args { name type { kind ofType { name } } } type { kind } } }";
     let schema = format!("{{ __schema {{ queryType {type_fields} mutationType {type_fields} }} }}");
-    let schema = server.graphql(&house.token("eve"), &schema).await;
+    let schema = server.graphql(&home.token("eve"), &schema).await;
     for (path, methods) in document()["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
             let id = operation["operationId"].as_str().unwrap().replace('_', "");
@@ -141,7 +141,7 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let query = format!("{root} {{ {} }}", call(field));
             let name = of_route(&method.to_uppercase(), path).unwrap();
             for person in ["ian", "bob", "eve"] {
-                let answer = server.graphql(&house.token(person), &query).await;
+                let answer = server.graphql(&home.token(person), &query).await;
                 let refused = answer["errors"][0]["extensions"]["rule"] == "role-missing";
                 let may = policy.permits(&caller(person), name);
                 assert_eq!(refused, !may, "{person}: {query}: {answer}");
@@ -207,8 +207,8 @@ fn needs_no_key(path: &str) -> bool {
 
 #[tokio::test]
 async fn the_document_says_which_requests_need_an_idempotency_key() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let document = server.send("GET", "/api/v1/openapi.json", &[], "").await;
     assert_eq!(document.body["info"]["title"], "Strongroom");
     for (path, methods) in document.body["paths"].as_object().unwrap() {
@@ -216,7 +216,7 @@ async fn the_document_says_which_requests_need_an_idempotency_key() {
         let parameters = post["parameters"].as_array().cloned().unwrap_or_default();
         let named = parameters.iter().any(|parameter| parameter["name"] == "Idempotency-Key");
         assert_eq!(named, !needs_no_key(path), "{path}");
-        let bearer = format!("Bearer {}", house.token("cyd"));
+        let bearer = format!("Bearer {}", home.token("cyd"));
         let headers = [("authorization", bearer.as_str())];
         let answer = server.send("POST", &concrete(path), &headers, "{}").await;
         let missing = answer.body["type"] == "/problems/idempotency-key-missing";
@@ -229,8 +229,8 @@ async fn the_document_says_which_requests_need_an_idempotency_key() {
 
 #[tokio::test]
 async fn generators_of_clients_can_read_the_document() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let document = server.send("GET", "/api/v1/openapi.json", &[], "").await.body;
     server.stop().await;
     assert_eq!(document["openapi"], "3.0.3");
@@ -249,18 +249,18 @@ async fn generators_of_clients_can_read_the_document() {
 /// A revocation counts even while the server runs.
 #[tokio::test]
 async fn a_wrong_or_revoked_token_is_refused() {
-    let house = House::new();
-    let server = house.serve().await;
-    let token = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let token = home.token("ian");
     let me = server.get(&token, "/me").await;
-    assert_eq!(me.body["person"], "00000000-0000-4000-8000-000000000004");
+    assert_eq!(me.body["person"], person("ian").to_string());
     assert_eq!(me.body["roles"], serde_json::json!(["initiator"]));
     let mut other = token.clone();
     let last = other.pop().unwrap();
     other.push(if last == '0' { '1' } else { '0' });
     server.get(&other, "/me").await.is_problem(401, "unauthenticated");
     server.get("nonsense", "/me").await.is_problem(401, "unauthenticated");
-    house.say_token("revoke", &[&me.text("token")]).unwrap();
+    home.say_token("revoke", &[&me.text("token")]).unwrap();
     server.get(&token, "/me").await.is_problem(401, "unauthenticated");
     server.stop().await;
 }

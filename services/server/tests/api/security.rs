@@ -1,25 +1,25 @@
 //! What stops withdrawals, the pages that say so, and a section of the pages at an address of its own.
 
-use crate::house::{Browser, House, Running, TestClock};
+use crate::home::{Browser, Running, ServerHome, TestClock};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_server_refuses_an_edition_that_it_does_not_know() {
-    let house = House::new();
-    let server = house.serve().await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
     let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
     let body = json!({ "subject": { "people": { "change-edition": { "edition": edition } } } });
-    let response = server.post(&house.token("ian"), "/proposals", "p", &body).await;
+    let response = server.post(&home.token("ian"), "/proposals", "p", &body).await;
     assert_eq!(response.body["rule"], "edition", "{response:?}");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn the_first_line_says_whether_withdrawals_work() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let ian = home.token("ian");
     // No signer runs, so nobody signs the log, and nobody can pay from the wallet.
     let stops = server.get(&eve, "/interruptions").await.body;
     assert!(stops[0]["reason"].as_str().unwrap().contains("too few witnesses"), "{stops}");
@@ -31,7 +31,7 @@ async fn the_first_line_says_whether_withdrawals_work() {
         .map(|interruption| interruption["everything"] == true)
         .collect();
     assert_eq!((everything.first(), everything.last()), (Some(&true), Some(&false)), "{stops}");
-    let wallet = format!("wallet {}", house.wallet);
+    let wallet = format!("wallet {}", home.wallet);
     assert!(
         stops.as_array().unwrap().iter().any(|interruption| interruption["covers"] == wallet),
         "{stops}"
@@ -54,7 +54,7 @@ async fn the_first_line_says_whether_withdrawals_work() {
 }
 
 /// Starts a server that serves `/security` alone at the second URL.
-async fn apart(house: &House) -> (Running, String) {
+async fn apart(home: &ServerHome) -> (Running, String) {
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = free.local_addr().unwrap();
     drop(free);
@@ -63,16 +63,16 @@ async fn apart(house: &House) -> (Running, String) {
          [pages.security]\nlisten = \"{address}\"\norigin = \"http://localhost:8505\"\n"
     );
     let clock = TestClock::default();
-    let server = Running::start_at(&house.configured(&more), clock.clock()).await;
+    let server = Running::start_at(&home.configured(&more), clock.clock()).await;
     (server, format!("http://{address}"))
 }
 
 /// It has its own origin.
 #[tokio::test]
 async fn a_section_at_its_own_address_offers_nothing_else() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let (server, url) = apart(&house).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let (server, url) = apart(&home).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&invitation, "ada").await;
     ada.enter(reply);
@@ -101,28 +101,27 @@ async fn a_section_at_its_own_address_offers_nothing_else() {
 
 #[tokio::test]
 async fn an_address_where_passkeys_dont_work_is_refused() {
-    let house = House::new();
+    let home = ServerHome::new();
     let elsewhere = "[pages.security]\nlisten = \"127.0.0.1:0\"\norigin = \"https://a.example\"\n";
-    let refused = house.refused_with(elsewhere).await;
+    let refused = home.refused_with(elsewhere).await;
     assert!(refused.contains("passkeys work only at http://localhost"), "{refused}");
 }
 
 #[tokio::test]
 async fn signers_show_whether_their_program_is_admitted() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
     assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], true);
     assert!(!server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
 
     let programs = json!({ "7e".repeat(32): "1.0.0" });
     let body = json!({ "subject": { "people": { "change-programs": { "programs": programs } } } });
-    let proposal =
-        server.post(&house.token("ian"), "/proposals", "p", &body).await.text("proposal");
+    let proposal = server.post(&home.token("ian"), "/proposals", "p", &body).await.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(&house, name, &proposal).await;
+        let answer = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        let response = server.post(&house.token(name), &path, "a", &answer).await;
+        let response = server.post(&home.token(name), &path, "a", &answer).await;
         assert_eq!(response.status, 200, "{response:?}");
     }
 

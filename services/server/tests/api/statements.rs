@@ -1,9 +1,9 @@
 //! Statements of accounts, and the receipts of their lines, after a booking between two clients.
 
 use serde_json::json;
-use strongroom_commands::Request;
+use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
-    AccountId, Actor, Amount, ClientId, Command, Date, Network,
+    AccountId, Amount, ClientId, Command, Date, Network,
     proposal::{Booking, Subject},
 };
 use strongroom_eventlog::Receipt;
@@ -11,7 +11,7 @@ use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::{
-    house::{House, approve, person},
+    home::{ServerHome, person},
     proofs::{policy, witnessed},
 };
 
@@ -20,16 +20,12 @@ const BUYERS_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xc2));
 /// A spreadsheet would run it.
 const REFERENCE: &str = "=1+2";
 
-/// A house whose account has booked 7 of its 100,000,000 to the buyer.
-fn house_after_a_booking() -> House {
-    let house = House::new();
-    let seller = house.account;
-    house.with_bus(async move |bus| {
-        let charter = bus.read(|state| state.charter.in_force().unwrap().clone());
-        let mut policy = charter.policy;
-        policy.version += 1;
-        policy.bookings = charter.governance.policy;
-        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+/// A server whose account has booked 7 of its 100,000,000 to the buyer.
+fn home_after_a_booking() -> ServerHome {
+    let home = ServerHome::new();
+    let seller = home.account;
+    home.with_bus(async move |bus| {
+        bus.change_policy(|policy| policy.bookings = vec!["2 of board".parse().unwrap()]).await;
         let asset = Network::LITECOIN_REGTEST.native_asset();
         let open = Command::OpenAccount {
             account: BUYERS_ACCOUNT,
@@ -37,34 +33,32 @@ fn house_after_a_booking() -> House {
             asset,
             person: person("ian"),
         };
-        for command in [Command::EnactPolicy { proposal }, open] {
-            bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
-        }
+        bus.run(open).await;
         let booking = Booking {
             reference: REFERENCE.to_owned().try_into().unwrap(),
             ordered: Date::of(clock::now()),
             from: [(seller, Amount::new(7))].into(),
             to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
         };
-        approve(bus, Subject::Book(booking)).await;
+        bus.propose_and_approve(Subject::Book(booking)).await;
     });
-    house
+    home
 }
 
-fn buyers_token(house: &House) -> String {
-    let out = house.path("buyer.token");
+fn buyers_token(home: &ServerHome) -> String {
+    let out = home.path("buyer.token");
     let ian = ["--person", &person("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &BUYER.to_string(), "--out", out.to_str().unwrap()];
-    house.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
-    house.token("buyer")
+    home.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
+    home.token("buyer")
 }
 
 #[tokio::test]
 async fn a_statement_comes_in_pages_of_json_or_csv() {
-    let house = house_after_a_booking();
-    let server = house.serve().await;
-    let eve = house.token("eve");
-    let path = format!("/accounts/{}/statement", house.account);
+    let home = home_after_a_booking();
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let path = format!("/accounts/{}/statement", home.account);
     let first = server.get(&eve, &format!("{path}?from=2020-01-01&limit=1")).await;
     let figures = ["from", "opening", "closing"].map(|name| first.text(name));
     assert_eq!(figures, ["2020-01-01", "0", "99999993"]);
@@ -88,26 +82,26 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
 
 #[tokio::test]
 async fn a_client_gets_the_receipts_of_their_own_lines_only() {
-    let house = house_after_a_booking();
-    let (server, _witnesses) = witnessed(&house, "").await;
-    let buyer = buyers_token(&house);
+    let home = home_after_a_booking();
+    let (server, _witnesses) = witnessed(&home, "").await;
+    let buyer = buyers_token(&home);
     let statement = server.get(&buyer, &format!("/accounts/{BUYERS_ACCOUNT}/statement")).await;
     assert_eq!(server.get(&buyer, "/postings").await.body["items"], statement.body["lines"]);
     let line = &statement.body["lines"][0];
     let text = server.raw(line["receipt"].as_str().unwrap(), Some(&buyer)).await.text();
     let receipt: Receipt = text.parse().unwrap();
-    let checked = receipt.verify(&policy(&server, &house).await).unwrap();
+    let checked = receipt.verify(&policy(&server, &home).await).unwrap();
     let [event] = checked.elements() else { panic!("{text}") };
     let event = str::from_utf8(event).unwrap();
     assert!(event.starts_with(&format!("[\"account-{BUYERS_ACCOUNT}\",\"account.posted\"")));
-    assert!(!event.contains(&house.account.to_string()), "{event}");
+    assert!(!event.contains(&home.account.to_string()), "{event}");
     // The command, the approval, the quorum and the seller's posting come before the buyer's.
     let position = &line["position"];
     for number in 0..line["number"].as_u64().unwrap() {
         let path = format!("/postings/{position}/receipt?event={number}");
         server.get(&buyer, &path).await.is_problem(404, "not-found");
     }
-    let sellers = format!("/accounts/{}/statement", house.account);
+    let sellers = format!("/accounts/{}/statement", home.account);
     server.get(&buyer, &sellers).await.is_problem(404, "not-found");
     assert_eq!(server.get(&buyer, &format!("/receipts/{position}")).await.status, 403);
     server.stop().await;

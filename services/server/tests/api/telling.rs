@@ -1,6 +1,6 @@
 //! How other systems learn what happens: the feed with a cursor, and webhooks.
 
-use crate::house::{House, payment, write_private};
+use crate::home::{ServerHome, payment, write_private};
 use axum::{Router, body::Bytes, extract::State, http::HeaderMap, routing::post};
 use serde_json::{Value, json};
 use standardwebhooks::Webhook;
@@ -28,16 +28,16 @@ pub(crate) async fn receiver() -> (String, mpsc::UnboundedReceiver<Came>) {
 
 #[tokio::test]
 async fn a_webhook_message_says_only_what_happened_and_to_what() {
-    let house = House::new();
+    let home = ServerHome::new();
     let (url, mut came) = receiver().await;
-    write_private(&house.path("erp.secret"), SECRET);
+    write_private(&home.path("erp.secret"), SECRET);
     let config = format!(
         "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
          events = [\"account.*\"]\nallow_private = true\n"
     );
-    let server = house.serve_with(&config).await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let server = home.serve_with(&config).await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let opened = server.post(&ian, "/accounts", "k", &body).await;
     let (headers, told) = came.recv().await.unwrap();
@@ -72,10 +72,10 @@ async fn a_webhook_message_says_only_what_happened_and_to_what() {
     server.post(&eve, &resend, "r", &json!({})).await.is_problem(403, "refused/role-missing");
     // Messages about the time without a server are sent afterwards.
     server.stop().await;
-    let server = house.serve().await;
+    let server = home.serve().await;
     let away = server.post(&ian, "/accounts", "away", &body).await;
     server.stop().await;
-    let server = house.serve_with(&config).await;
+    let server = home.serve_with(&config).await;
     let (_, told) = came.recv().await.unwrap();
     assert_eq!(told["data"]["ids"]["account"], away.body["account"]);
     server.stop().await;
@@ -83,20 +83,20 @@ async fn a_webhook_message_says_only_what_happened_and_to_what() {
 
 #[tokio::test]
 async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
-    let house = House::new();
+    let home = ServerHome::new();
     let (url, mut came) = receiver().await;
-    write_private(&house.path("erp.secret"), SECRET);
+    write_private(&home.path("erp.secret"), SECRET);
     let config = format!(
         "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
          events = [\"transfer.*\", \"account.hold-placed\", \"proposal.*\"]\nallow_private = true\n"
     );
-    let server = house.serve_with(&config).await;
-    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
-    let response = server.post(&house.token("ian"), "/transactions", "t", &body).await;
+    let server = home.serve_with(&config).await;
+    let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
+    let response = server.post(&home.token("ian"), "/transactions", "t", &body).await;
     let proposal = response.text("proposal");
-    let answer = server.signed(&house, "bob", &proposal).await;
+    let answer = server.signed(&home, "bob", &proposal).await;
     let path = format!("/approvals/{proposal}");
-    let answered = server.post(&house.token("bob"), &path, "a", &answer).await;
+    let answered = server.post(&home.token("bob"), &path, "a", &answer).await;
     for (entry, number, kind) in [
         (&response, 1, "transfer.requested"),
         (&response, 2, "account.hold-placed"),
@@ -114,9 +114,9 @@ async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
 
 #[tokio::test]
 async fn a_server_does_not_start_with_an_unusable_webhook() {
-    let house = House::new();
-    write_private(&house.path("erp.secret"), SECRET);
-    write_private(&house.path("bad.secret"), "not a secret of this form");
+    let home = ServerHome::new();
+    write_private(&home.path("erp.secret"), SECRET);
+    write_private(&home.path("bad.secret"), "not a secret of this form");
     let config = |url: &str, secret: &str| {
         format!("[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"{secret}\"\n")
     };
@@ -126,7 +126,7 @@ async fn a_server_does_not_start_with_an_unusable_webhook() {
         ("https://example.com/x", "bad.secret", "whsec_"),
         ("https://example.com/x", "missing.secret", "missing.secret"),
     ] {
-        let refused = house.refused_with(&config(url, secret)).await;
+        let refused = home.refused_with(&config(url, secret)).await;
         assert!(refused.contains(reason), "{url}: {refused}");
         assert!(!refused.contains("not a secret"), "{refused}");
     }
@@ -134,10 +134,10 @@ async fn a_server_does_not_start_with_an_unusable_webhook() {
 
 #[tokio::test]
 async fn a_reader_of_the_feed_waits_for_new_entries_and_misses_none() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     let mut cursor = 0;
     loop {
         let page = server.get(&eve, &format!("/events?after={cursor}&limit=7")).await.body;

@@ -6,17 +6,17 @@ use std::{
     time::Duration,
 };
 
-use crate::house::House;
+use crate::home::ServerHome;
 
 #[tokio::test]
 async fn a_server_outlives_its_terminal_and_a_full_disk() {
-    let house = House::new();
+    let home = ServerHome::new();
     // Every write to this file fails, as on a full disk.
     let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
-    command.args(["serve", "--config"]).arg(house.configured(""));
+    command.args(["serve", "--config"]).arg(home.configured(""));
     let mut server = command.stdout(full()).stderr(full()).spawn().unwrap();
-    while !house.path("data/webhooks.db").exists() {
+    while !home.path("data/webhooks.db").exists() {
         assert_eq!(server.try_wait().unwrap(), None, "it ended at its start");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

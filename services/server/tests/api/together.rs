@@ -4,24 +4,24 @@ use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use strongroom_cli::{Approve, Say, UserConfigFile};
 
-use crate::house::{House, Running, approval_key, payment};
+use crate::home::{Running, ServerHome, approval_key, payment};
 
 const PATH: &str = "/approvals/together";
 
 /// Lets Ian request three payments, and returns their proposals.
-async fn request_payments(house: &House, server: &Running) -> Vec<String> {
-    let body = payment(house.account, house.wallet, 5_000, &house.allowed);
+async fn request_payments(home: &ServerHome, server: &Running) -> Vec<String> {
+    let body = payment(home.account, home.wallet, 5_000, &home.allowed);
     let mut proposals = Vec::new();
     for key in ["first", "second", "third"] {
-        let response = server.post(&house.token("ian"), "/transactions", key, &body).await;
+        let response = server.post(&home.token("ian"), "/transactions", key, &body).await;
         proposals.push(response.text("proposal"));
     }
     proposals
 }
 
 /// Returns the body that approves all that waits for this person.
-async fn signed_list(house: &House, server: &Running, name: &str) -> Value {
-    let shown = server.get(&house.token(name), PATH).await;
+async fn signed_list(home: &ServerHome, server: &Running, name: &str) -> Value {
+    let shown = server.get(&home.token(name), PATH).await;
     let key = approval_key(name);
     json!({
         "proposals": shown.body["proposals"],
@@ -30,22 +30,22 @@ async fn signed_list(house: &House, server: &Running, name: &str) -> Value {
     })
 }
 
-async fn cancel(house: &House, server: &Running, proposal: &str) {
+async fn cancel(home: &ServerHome, server: &Running, proposal: &str) {
     let path = format!("/approvals/{proposal}/cancel");
-    assert_eq!(server.post(&house.token("ian"), &path, "cancel", &json!({})).await.status, 200);
+    assert_eq!(server.post(&home.token("ian"), &path, "cancel", &json!({})).await.status, 200);
 }
 
 #[tokio::test]
 async fn the_caller_learns_what_became_of_each_approval() {
-    let house = House::new();
-    let server = house.serve().await;
-    let cyd = house.token("cyd");
-    let proposals = request_payments(&house, &server).await;
-    let list = signed_list(&house, &server, "cyd").await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let cyd = home.token("cyd");
+    let proposals = request_payments(&home, &server).await;
+    let list = signed_list(&home, &server, "cyd").await;
     assert_eq!(list["proposals"], json!(proposals), "the oldest is the first");
     for (name, proposal) in [("cyd", &proposals[0]), ("bob", &proposals[1])] {
-        let alone = server.signed(&house, name, proposal).await;
-        server.post(&house.token(name), &format!("/approvals/{proposal}"), "alone", &alone).await;
+        let alone = server.signed(&home, name, proposal).await;
+        server.post(&home.token(name), &format!("/approvals/{proposal}"), "alone", &alone).await;
     }
     let response = server.post(&cyd, PATH, "list", &list).await.body;
     assert_eq!(response["approved"].as_array().map(Vec::len), Some(2), "{response}");
@@ -64,18 +64,18 @@ async fn the_caller_learns_what_became_of_each_approval() {
 
 #[tokio::test]
 async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
-    let house = House::new();
-    let server = house.serve().await;
-    let cyd = house.token("cyd");
-    let proposals = request_payments(&house, &server).await;
-    let list = signed_list(&house, &server, "cyd").await;
-    cancel(&house, &server, &proposals[0]).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let cyd = home.token("cyd");
+    let proposals = request_payments(&home, &server).await;
+    let list = signed_list(&home, &server, "cyd").await;
+    cancel(&home, &server, &proposals[0]).await;
     assert_eq!(server.post(&cyd, PATH, "list", &list).await.body["rule"], "proposal-not-open");
 
     let approve = Approve {
         proposals: proposals.iter().map(|id| id.parse().unwrap()).collect(),
         waiting: false,
-        config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
+        config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
         decline: false,
         yes: true,
         follow: false,
@@ -86,17 +86,17 @@ async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
     assert!(error.contains(&format!("{}: the proposal is cancelled", proposals[0])), "{error}");
     let out = String::from_utf8(out).unwrap();
     assert!(out.contains("Pays in all:  0.00010000 LTC"), "{out}");
-    assert_eq!(server.get(&house.token("ada"), PATH).await.body["proposals"], json!([]));
+    assert_eq!(server.get(&home.token("ada"), PATH).await.body["proposals"], json!([]));
     server.stop().await;
 }
 
 #[tokio::test]
 async fn the_page_shows_the_text_of_the_chosen_proposals() {
-    let house = House::new();
-    let server = house.serve().await;
-    let proposals = request_payments(&house, &server).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let proposals = request_payments(&home, &server).await;
     let path = format!("{PATH}?proposal={}&proposal={}", proposals[0], proposals[2]);
-    let page = server.raw(&path, Some(&house.token("ada"))).await.text();
+    let page = server.raw(&path, Some(&home.token("ada"))).await.text();
     assert_eq!(page.matches("name=\"proposal\"").count(), 3, "{page}");
     for (proposal, is_listed) in proposals.iter().zip([true, false, true]) {
         assert_eq!(page.contains(&format!("Proposal:     {proposal}")), is_listed, "{page}");

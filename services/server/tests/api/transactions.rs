@@ -1,28 +1,28 @@
 //! Transfers until their approval, and those that end before.
 
-use crate::house::{House, payment};
+use crate::home::{ServerHome, payment};
 use serde_json::json;
 
 #[tokio::test]
 async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let id = response.text("transaction");
     let proposal = response.text("proposal");
     let sign = format!("/transactions/{id}/sign");
     server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer-state");
-    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     // The amount, and the most that the fee may be.
     assert_eq!(account.body["account"]["pending"], "1010000");
     let path = format!("/approvals/{proposal}");
     for (name, reached) in [("bob", false), ("cyd", true)] {
-        let answer = server.signed(&house, name, &proposal).await;
-        let given = server.post(&house.token(name), &path, "a", &answer).await;
+        let answer = server.signed(&home, name, &proposal).await;
+        let given = server.post(&home.token(name), &path, "a", &answer).await;
         assert_eq!(given.body["quorum_reached"], reached, "{given:?}");
     }
     let report = server.post(&ian, &sign, "-", &json!({})).await;
@@ -44,19 +44,19 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
 /// It must exceed the fee.
 #[tokio::test]
 async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     // The fee may be 10 000.
-    let mut body = payment(house.account, house.wallet, 10_001, &house.allowed);
+    let mut body = payment(home.account, home.wallet, 10_001, &home.allowed);
     body["includes_fee"] = json!(true);
     let dust = server.post(&ian, "/transactions", "dust", &body).await;
     dust.is_problem(422, "refused/amount-dust");
     body["amount"] = json!("1000000");
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["pending"], "1000000");
     let story = server.get(&eve, &format!("/transactions/{}", response.text("transaction"))).await;
     assert_eq!(story.body["transaction"]["includes_fee"], true);
@@ -65,25 +65,25 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
 
 #[tokio::test]
 async fn an_address_from_a_qr_code_is_recorded_in_one_spelling() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let scanned = house.allowed.as_str().to_uppercase().parse().unwrap();
-    let body = payment(house.account, house.wallet, 1_000_000, &scanned);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let scanned = home.allowed.as_str().to_uppercase().parse().unwrap();
+    let body = payment(home.account, home.wallet, 1_000_000, &scanned);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let story = server.get(&ian, &format!("/transactions/{}", response.text("transaction"))).await;
-    assert_eq!(story.body["transaction"]["destination"], json!(house.allowed));
+    assert_eq!(story.body["transaction"]["destination"], json!(home.allowed));
     server.stop().await;
 }
 
 #[tokio::test]
 async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let body = payment(house.account, house.wallet, 5000, &house.stranger);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let body = payment(home.account, home.wallet, 5000, &home.stranger);
     let refused = server.post(&ian, "/transactions", "t", &body).await;
     refused.is_problem(422, "refused/destination-allowlist");
     let id = refused.text("transaction");
@@ -109,13 +109,13 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
 /// It records nothing.
 #[tokio::test]
 async fn a_preview_says_what_the_policy_would_answer() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     for (to, rule) in
-        [(&house.allowed, json!(null)), (&house.stranger, json!("destination-allowlist"))]
+        [(&home.allowed, json!(null)), (&home.stranger, json!("destination-allowlist"))]
     {
-        let body = payment(house.account, house.wallet, 1_000_000, to);
+        let body = payment(home.account, home.wallet, 1_000_000, to);
         let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
         assert_eq!((preview.status, &preview.body["rule"]), (200, &rule), "{preview:?}");
         let verdicts = preview.body["decision"]["verdicts"].as_array().unwrap();
@@ -128,11 +128,11 @@ async fn a_preview_says_what_the_policy_would_answer() {
 
 #[tokio::test]
 async fn a_cancelled_payment_has_no_hold() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let cyd = house.token("cyd");
-    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let cyd = home.token("cyd");
+    let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     let path = format!("/transactions/{}/cancel", response.text("transaction"));
     let stranger = server.post(&cyd, &path, "c", &json!({})).await;
@@ -142,20 +142,20 @@ async fn a_cancelled_payment_has_no_hold() {
     assert_eq!(server.post(&ian, &path, "c", &json!({})).await, cancelled);
     let again = server.post(&ian, &path, "d", &json!({})).await;
     again.is_problem(422, "refused/transfer-state");
-    let account = server.get(&ian, &format!("/accounts/{}", house.account)).await;
+    let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["pending"], "0");
     server.stop().await;
 }
 
 #[tokio::test]
 async fn the_governance_quorum_changes_the_policy() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let mut policy = server.get(&ian, "/policy").await.body["policy"].clone();
     policy["version"] = 2.into();
     let stranger = json!({
-        "network": "litecoin-regtest", "address": house.stranger.as_str().to_uppercase(),
+        "network": "litecoin-regtest", "address": home.stranger.as_str().to_uppercase(),
         "label": "no-stranger",
     });
     policy["destinations"].as_array_mut().unwrap().push(stranger);
@@ -164,9 +164,9 @@ async fn the_governance_quorum_changes_the_policy() {
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(&house, name, &proposal).await;
+        let answer = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        assert_eq!(server.post(&house.token(name), &path, "a", &answer).await.status, 200);
+        assert_eq!(server.post(&home.token(name), &path, "a", &answer).await.status, 200);
     }
     // A background job puts it in force.
     let started = std::time::Instant::now();
@@ -175,7 +175,7 @@ async fn the_governance_quorum_changes_the_policy() {
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     let in_force = server.get(&ian, "/policy").await;
-    assert_eq!(in_force.body["policy"]["destinations"][1]["address"], json!(house.stranger));
+    assert_eq!(in_force.body["policy"]["destinations"][1]["address"], json!(home.stranger));
     policy["version"] = 3.into();
     policy["destinations"][0]["address"] = "rltc1wrong".into();
     let proposal = json!({ "subject": { "policy-change": policy } });

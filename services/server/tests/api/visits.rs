@@ -3,7 +3,7 @@
 //! stopped.
 
 use crate::{
-    house::{House, Running, seeded},
+    home::{Running, ServerHome, seeded},
     proofs::{origin, witnessed},
 };
 use ed25519_dalek::Signer as _;
@@ -21,20 +21,20 @@ use uuid::Uuid;
 const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";
 
 /// Lets a quorum enrol a signer without a network.
-async fn enrol(house: &House, server: &Running) {
+async fn enrol(home: &ServerHome, server: &Running) {
     let identity_key = hex::encode(seeded(110).verifying_key().to_bytes());
     let sealing_key = "7a".repeat(32);
     let enrol = json!({
         "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key, "label": "vault-1",
     });
     let request = json!({ "subject": { "signers": { "enrol": enrol } } });
-    let response = server.post(&house.token("ian"), "/proposals", "s", &request).await;
+    let response = server.post(&home.token("ian"), "/proposals", "s", &request).await;
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(house, name, &proposal).await;
+        let answer = server.signed(home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        assert_eq!(server.post(&house.token(name), &path, "a", &answer).await.status, 200);
+        assert_eq!(server.post(&home.token(name), &path, "a", &answer).await.status, 200);
     }
 }
 
@@ -46,7 +46,7 @@ async fn head(server: &Running, token: &str) -> Head {
 }
 
 /// The answers of the signer's first visit, at which it had read the log up to `head`.
-fn visited(house: &House, head: Head) -> Value {
+fn visited(home: &ServerHome, head: Head) -> Value {
     let mut visited = Visited {
         signer: SIGNER.parse().unwrap(),
         number: 1,
@@ -59,7 +59,7 @@ fn visited(house: &House, head: Head) -> Value {
         answers: Vec::new(),
         signature: Bytes::default(),
     };
-    let log: LogId = origin(house).strip_prefix("strongroom/").unwrap().parse().unwrap();
+    let log: LogId = origin(home).strip_prefix("strongroom/").unwrap().parse().unwrap();
     let signature = seeded(110).sign(statement::visit(log, &visited).as_bytes());
     visited.signature = Bytes(signature.to_bytes().to_vec());
     serde_json::to_value(visited).unwrap()
@@ -68,23 +68,23 @@ fn visited(house: &House, head: Head) -> Value {
 /// A visit is recorded once.
 #[tokio::test]
 async fn a_medium_begins_after_the_last_recorded_visit() {
-    let house = House::new();
-    let (server, _witnesses) = witnessed(&house, "").await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let (server, _witnesses) = witnessed(&home, "").await;
+    let ian = home.token("ian");
     let medium = format!("/signers/{SIGNER}/visit");
     server.get(&ian, &medium).await.is_problem(404, "not-found");
-    enrol(&house, &server).await;
+    enrol(&home, &server).await;
     let first = server.get(&ian, &medium).await;
     assert_eq!((first.status, &first.body["after"]), (200, &json!(0)), "{first:?}");
     let newest = first.body["checkpoints"].as_array().unwrap().last().unwrap();
-    assert!(newest.as_str().unwrap().starts_with(&origin(&house)), "{newest}");
+    assert!(newest.as_str().unwrap().starts_with(&origin(&home)), "{newest}");
 
     let head = head(&server, &ian).await;
     // A signer that has read another log.
-    let elsewhere = visited(&house, Head { leaf: Digest::default(), ..head });
+    let elsewhere = visited(&home, Head { leaf: Digest::default(), ..head });
     let refused = server.post(&ian, "/visits", "v", &elsewhere).await;
     refused.is_problem(422, "refused/visit-invalid");
-    let answers = visited(&house, head);
+    let answers = visited(&home, head);
     let recorded = server.post(&ian, "/visits", "w", &answers).await;
     assert_eq!((recorded.status, &recorded.body["visit"]), (201, &json!(1)), "{recorded:?}");
     let end = server.get(&ian, "/log/head").await;
@@ -105,11 +105,11 @@ async fn a_medium_begins_after_the_last_recorded_visit() {
 
 #[tokio::test]
 async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
-    let house = House::new();
-    let server = house.serve().await;
-    enrol(&house, &server).await;
-    let ian = house.token("ian");
-    let answers = visited(&house, head(&server, &ian).await);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    enrol(&home, &server).await;
+    let ian = home.token("ian");
+    let answers = visited(&home, head(&server, &ian).await);
     assert_eq!(server.post(&ian, "/visits", "v", &answers).await.status, 201);
     for _ in 0..1000 {
         let alarms = server.get(&ian, "/alarms").await.body;

@@ -1,15 +1,15 @@
 //! Wallets, keys, accounts, deposits and balances, as they are read.
 
-use crate::house::House;
+use crate::home::ServerHome;
 use serde_json::json;
 
 #[tokio::test]
 async fn a_read_contains_every_earlier_write() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let body = json!({ "network": "litecoin-regtest", "key": house.free_key, "tier": "hot" });
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let body = json!({ "network": "litecoin-regtest", "key": home.free_key, "tier": "hot" });
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
     let wallet = server.get(&eve, &format!("/wallets/{}", created.text("wallet"))).await;
@@ -17,7 +17,7 @@ async fn a_read_contains_every_earlier_write() {
     assert_eq!(wallet.body["addresses"], json!([]));
     let wallets = server.get(&eve, "/wallets").await;
     assert_eq!(wallets.body["items"].as_array().unwrap().len(), 2);
-    let key = server.get(&eve, &format!("/keys/{}", house.free_key)).await;
+    let key = server.get(&eve, &format!("/keys/{}", home.free_key)).await;
     assert_eq!(key.body["wallet"], created.body["wallet"]);
     assert_eq!((&key.body["state"], &key.body["threshold"]), (&json!("active"), &json!(2)));
     server.stop().await;
@@ -25,12 +25,12 @@ async fn a_read_contains_every_earlier_write() {
 
 #[tokio::test]
 async fn one_person_gives_labels_and_a_quorum_changes_a_wallets() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     let body =
-        json!({ "network": "litecoin-regtest", "key": house.free_key, "label": "Hot Litecoin" });
+        json!({ "network": "litecoin-regtest", "key": home.free_key, "label": "Hot Litecoin" });
     let created = server.post(&ian, "/wallets", "w", &body).await;
     assert_eq!(created.status, 201, "{created:?}");
     assert_eq!(server.post(&ian, "/wallets", "w", &body).await.body, created.body, "a repetition");
@@ -59,10 +59,10 @@ async fn one_person_gives_labels_and_a_quorum_changes_a_wallets() {
 
 #[tokio::test]
 async fn balances_match_the_ledger_and_debits_equal_credits() {
-    let house = House::new();
-    let server = house.serve().await;
-    let eve = house.token("eve");
-    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let eve = home.token("eve");
+    let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["available"], "100000000");
     let address = &account.body["addresses"][0];
     assert_eq!((&address["path"], &address["beyond_gap"]), (&json!("0/0"), &json!(false)));
@@ -85,11 +85,11 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
 
 #[tokio::test]
 async fn an_auditors_request_for_a_clients_name_is_in_the_log() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let path = format!("/accounts/{}/name-requests", house.account);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let path = format!("/accounts/{}/name-requests", home.account);
     let why = json!({ "reason": "case 7" });
     let refused = server.post(&ian, &path, "n", &why).await;
     assert_eq!(refused.status, 403, "{refused:?}");
@@ -97,7 +97,7 @@ async fn an_auditors_request_for_a_clients_name_is_in_the_log() {
     assert_eq!(response.status, 201, "{response:?}");
     let listed = server.get(&eve, "/name-requests").await;
     let first = &listed.body["items"][0];
-    let account = house.account.to_string();
+    let account = home.account.to_string();
     assert_eq!((&first["account"], &first["reason"]), (&json!(account), &json!("case 7")));
     assert_eq!(first["position"], response.body["position"]);
     server.stop().await;
@@ -105,10 +105,10 @@ async fn an_auditors_request_for_a_clients_name_is_in_the_log() {
 
 #[tokio::test]
 async fn the_pages_of_a_list_join_without_gaps() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
     for key in ["1", "2", "3"] {
         let body = json!({ "asset": "litecoin-regtest/ltc" });
         assert_eq!(server.post(&ian, "/accounts", key, &body).await.status, 201);
@@ -127,9 +127,9 @@ async fn the_pages_of_a_list_join_without_gaps() {
 
 #[tokio::test]
 async fn a_new_key_needs_the_governance_quorum() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
     let signers = server.get(&ian, "/signers").await;
     let ids: Vec<_> = (0..2).map(|n| signers.body["items"][n]["signer"].clone()).collect();
     let body = json!({ "protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": ids });
@@ -147,12 +147,12 @@ async fn a_new_key_needs_the_governance_quorum() {
 /// wallet may be restored, stops looking for deposits after twenty unused addresses.
 #[tokio::test]
 async fn an_address_beyond_the_gap_is_given_out_and_marked() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let body = json!({ "account": house.account });
-    let path = format!("/wallets/{}/addresses", house.wallet);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let body = json!({ "account": home.account });
+    let path = format!("/wallets/{}/addresses", home.wallet);
     for number in 1..=21 {
         let given = server.post(&ian, &path, &format!("a{number}"), &body).await;
         assert_eq!(given.status, 201, "{given:?}");
@@ -161,7 +161,7 @@ async fn an_address_beyond_the_gap_is_given_out_and_marked() {
         assert_eq!(given.body["beyond_gap"], number > 20, "{number}");
         assert!(given.text("full_path").starts_with(&format!("m/0/{number} of key ")));
     }
-    let wallet = server.get(&eve, &format!("/wallets/{}", house.wallet)).await;
+    let wallet = server.get(&eve, &format!("/wallets/{}", home.wallet)).await;
     let addresses = wallet.body["addresses"].as_array().unwrap();
     let beyond: Vec<_> = addresses.iter().filter(|address| address["beyond_gap"] == true).collect();
     assert_eq!(beyond.len(), 1);
@@ -171,11 +171,11 @@ async fn an_address_beyond_the_gap_is_given_out_and_marked() {
 
 #[tokio::test]
 async fn only_lightning_wallets_have_invoices_and_a_node() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let path = format!("/wallets/{}", house.wallet);
-    let body = json!({ "account": house.account, "amount": "1000" });
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let path = format!("/wallets/{}", home.wallet);
+    let body = json!({ "account": home.account, "amount": "1000" });
     let refused = server.post(&ian, &format!("{path}/addresses"), "a", &body).await;
     refused.is_problem(400, "malformed");
     server.get(&ian, &format!("{path}/node")).await.is_problem(404, "not-found");
@@ -185,11 +185,11 @@ async fn only_lightning_wallets_have_invoices_and_a_node() {
 /// A key names the signers whose share nobody could restore, and refuses a backup of another share.
 #[tokio::test]
 async fn a_key_says_whose_share_has_no_backup() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let eve = house.token("eve");
-    let path = format!("/keys/{}", house.free_key);
+    let home = ServerHome::new();
+    let server = home.serve().await;
+    let ian = home.token("ian");
+    let eve = home.token("eve");
+    let path = format!("/keys/{}", home.free_key);
     let key = server.get(&eve, &path).await;
     let participants = key.body["participants"].as_array().unwrap();
     assert_eq!(key.body["not_backed_up"].as_array().unwrap(), participants);

@@ -5,57 +5,56 @@
 //! head at that time. The cursor only saves time: if it is lost or doesn't fit, blocks are read again,
 //! and deposits that the log already has change nothing.
 
-use super::{CONFIRMATIONS, Custody, PAID, PAID_WEI, deposit_at_hash, deposit_of};
+use super::{CONFIRMATIONS, PAID, PAID_WEI, WatchedAddress, deposit_at_hash, deposit_of};
 use serde_json::json;
 use std::sync::Arc;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{DepositId, Network, Position};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
-use strongroom_store::ReadLog as _;
 
-async fn assert_all_credited_once(custody: &Custody, deposits: &[DepositId]) {
+async fn assert_all_credited_once(watched: &WatchedAddress, deposits: &[DepositId]) {
     for deposit in deposits {
-        custody.until_credited(*deposit).await;
-        assert_eq!(custody.history(*deposit).await, ["seen", "credited"]);
+        watched.until_credited(*deposit).await;
+        assert_eq!(watched.history(*deposit).await, ["seen", "credited"]);
     }
     let total = u128::from(PAID) * u128::try_from(deposits.len()).unwrap();
-    assert_eq!((custody.total(), custody.held()), (total, total));
-    custody.assert_replays().await;
+    assert_eq!((watched.total(), watched.held()), (total, total));
+    watched.assert_replays().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_watcher_loses_no_deposit_and_credits_none_twice() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
     let mut deposits = Vec::new();
     for round in 0..12 {
-        let txid = node.fund(custody.address.as_str(), PAID);
-        deposits.push(deposit_of(&node, &custody, &txid));
-        let watching = custody.watch_bitcoin(&node);
+        let txid = node.fund(watched.address.as_str(), PAID);
+        deposits.push(deposit_of(&node, &watched, &txid));
+        let watching = watched.watch_bitcoin(&node);
         node.mine(1);
         // At a different moment of the work on this block in each round.
         tokio::time::sleep(std::time::Duration::from_millis(4 * round)).await;
         watching.kill();
     }
     node.mine(CONFIRMATIONS);
-    let watching = custody.watch_bitcoin(&node);
-    assert_all_credited_once(&custody, &deposits).await;
+    let watching = watched.watch_bitcoin(&node);
+    assert_all_credited_once(&watched, &deposits).await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blocks_are_read_again_after_a_lost_or_old_cursor() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let mut deposits = vec![deposit_of(&node, &custody, &txid)];
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let mut deposits = vec![deposit_of(&node, &watched, &txid)];
     node.mine(CONFIRMATIONS);
-    let watching = custody.watch_bitcoin(&node);
-    assert_all_credited_once(&custody, &deposits).await;
+    let watching = watched.watch_bitcoin(&node);
+    assert_all_credited_once(&watched, &deposits).await;
     watching.until_read(node.height()).await;
     watching.kill();
-    let entries = custody.log.head();
-    let kept = custody.cursors.saved()[&custody.network].clone();
+    let entries = watched.bus.log().head();
+    let kept = watched.cursors.saved()[&watched.network].clone();
     let changed = |change: fn(&mut strongroom_commands::deposits::Cursor)| {
         let mut cursor = kept.clone();
         change(&mut cursor);
@@ -73,37 +72,37 @@ async fn blocks_are_read_again_after_a_lost_or_old_cursor() {
         kept.clone(),
     ];
     for cursor in stale {
-        custody.cursors.saved().insert(custody.network, cursor.clone());
-        let watching = custody.watch_bitcoin(&node);
+        watched.cursors.saved().insert(watched.network, cursor.clone());
+        let watching = watched.watch_bitcoin(&node);
         watching.until_read(node.height()).await;
         watching.kill();
-        assert_eq!(custody.log.head(), entries, "{cursor:?}");
+        assert_eq!(watched.bus.log().head(), entries, "{cursor:?}");
     }
-    custody.cursors.saved().clear();
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    deposits.push(deposit_of(&node, &custody, &txid));
+    watched.cursors.saved().clear();
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    deposits.push(deposit_of(&node, &watched, &txid));
     node.mine(CONFIRMATIONS);
-    assert_all_credited_once(&custody, &deposits).await;
+    assert_all_credited_once(&watched, &deposits).await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cursor_of_another_log_hides_no_deposit() {
     let node = Core::litecoind();
-    let before = Custody::open(Network::LITECOIN_REGTEST).await;
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let before = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
     // The cursor of a log without this address is already past the deposit's block.
     let watching = before.watch_bitcoin(&node);
     watching.until_read(node.height()).await;
     watching.kill();
     let cursor = before.cursors.saved()[&before.network].clone();
-    custody.cursors.saved().insert(custody.network, cursor);
-    let watching = custody.watch_bitcoin(&node);
-    assert_all_credited_once(&custody, &[deposit]).await;
+    watched.cursors.saved().insert(watched.network, cursor);
+    let watching = watched.watch_bitcoin(&node);
+    assert_all_credited_once(&watched, &[deposit]).await;
     watching.kill();
 }
 
@@ -111,8 +110,8 @@ async fn a_cursor_of_another_log_hides_no_deposit() {
 async fn a_node_on_another_chain_raises_an_alarm() {
     let node = Anvil::start();
     node.must("anvil_setChainId", json!([5]));
-    let custody = Custody::open(Network::ETHEREUM_DEV).await;
-    let watching = custody.watch_anvil(&node);
+    let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
+    let watching = watched.watch_anvil(&node);
     watching.until_in_trouble().await;
     let (_, alarm) = watching.worker.handle().alarms().pop_first().expect("an alarm");
     assert!(alarm.reason.contains("wrong chain: expected 31337"), "{alarm:?}");
@@ -124,28 +123,28 @@ async fn a_node_on_another_chain_raises_an_alarm() {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_node_was_down_no_block_is_skipped() {
     let mut node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let mut deposits = vec![deposit_of(&node, &custody, &txid)];
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let mut deposits = vec![deposit_of(&node, &watched, &txid)];
     node.mine(1);
-    custody.until_confirming(deposits[0]).await;
+    watched.until_confirming(deposits[0]).await;
     node.stop();
     watching.until_in_trouble().await;
-    assert_eq!(custody.total(), 0);
+    assert_eq!(watched.total(), 0);
     node.restart();
-    let txid = node.fund(custody.address.as_str(), PAID);
-    deposits.push(deposit_of(&node, &custody, &txid));
+    let txid = node.fund(watched.address.as_str(), PAID);
+    deposits.push(deposit_of(&node, &watched, &txid));
     node.mine(CONFIRMATIONS);
-    assert_all_credited_once(&custody, &deposits).await;
+    assert_all_credited_once(&watched, &deposits).await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_block_is_read_again_after_a_node_was_behind() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
     // The node will lack more blocks than the 100 that a cursor remembers.
     node.mine(130);
     watching.until_read(130).await;
@@ -153,15 +152,15 @@ async fn no_block_is_read_again_after_a_node_was_behind() {
     node.take_back(120);
     watching.until_in_trouble().await;
     watching.kill();
-    let watching = custody.watch_bitcoin(&node);
+    let watching = watched.watch_bitcoin(&node);
     watching.until_in_trouble().await;
-    let read = custody.cursors.saved()[&custody.network].clone();
+    let read = watched.cursors.saved()[&watched.network].clone();
     assert_eq!(read.blocks.last().map(|block| block.height), Some(130));
     node.must("reconsiderblock", json!([lost]));
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
-    assert_all_credited_once(&custody, &[deposit]).await;
+    assert_all_credited_once(&watched, &[deposit]).await;
     watching.kill();
 }
 
@@ -169,29 +168,29 @@ async fn no_block_is_read_again_after_a_node_was_behind() {
 async fn a_node_that_hangs_does_not_delay_other_networks() {
     let hanging = Core::litecoind();
     let node = Anvil::start();
-    let custody = Custody::open(Network::ETHEREUM_DEV).await;
+    let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let mut nodes = ChainNodes::new();
     nodes.add(Network::LITECOIN_REGTEST, Arc::new(hanging.client()));
-    nodes.add(custody.network, Arc::new(node.client()));
+    nodes.add(watched.network, Arc::new(node.client()));
     hanging.signal("STOP");
-    let watching = custody.watch(nodes);
-    let hash = node.fund(custody.address.as_str(), PAID_WEI);
+    let watching = watched.watch(nodes);
+    let hash = node.fund(watched.address.as_str(), PAID_WEI);
     node.mine(CONFIRMATIONS);
-    custody.until_credited(deposit_at_hash(&custody, &hash)).await;
+    watched.until_credited(deposit_at_hash(&watched, &hash)).await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_starts_while_its_node_is_down() {
     let mut node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
     node.stop();
-    let watching = custody.watch_bitcoin(&node);
+    let watching = watched.watch_bitcoin(&node);
     watching.until_in_trouble().await;
     node.restart();
-    assert_all_credited_once(&custody, &[deposit]).await;
+    assert_all_credited_once(&watched, &[deposit]).await;
     watching.kill();
 }

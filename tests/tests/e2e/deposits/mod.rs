@@ -3,28 +3,27 @@
 //! in memory. Tests wait for its results, so they don't depend on how long anything takes.
 
 mod faults;
-mod institution;
 mod odd;
+mod policy;
 mod reorganisations;
 mod tokens;
 
-use institution::Institution;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strongroom_commands::deposits::Blocks;
 use strongroom_commands::worker::Worker;
 use strongroom_commands::{Bus, ChainNodes};
+use strongroom_commands_testkit::{BusExt as _, TestWallet, empty_bus, simulated_signers};
 use strongroom_domain::deposit::Deposit;
 use strongroom_domain::{
     AccountId, Address, DepositId, Network, Recorded, State, Stream, WalletId,
 };
+use strongroom_domain_testkit::names::clock;
 use strongroom_eventlog::Position;
 use strongroom_sandbox::cursors::MemoryCursors;
 use strongroom_sandbox::logged::entries_after;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
-use strongroom_store::AppendLog;
-use strongroom_store_testkit::MemoryLog;
 
 /// Longer than any step takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -32,10 +31,9 @@ const CONFIRMATIONS: u32 = 3;
 const PAID: u64 = 12_345_678;
 const PAID_WEI: u128 = 1_234_567_890_123_456_789;
 
-/// An institution with one wallet, one account and one deposit address on one network.
-struct Custody {
-    institution: Institution,
-    log: MemoryLog,
+/// A deposit address, with the bus and the block cursors that its watcher keeps across restarts.
+struct WatchedAddress {
+    bus: Bus,
     network: Network,
     wallet: WalletId,
     account: AccountId,
@@ -50,27 +48,25 @@ struct Watching {
     nodes: Arc<ChainNodes>,
 }
 
-impl Custody {
+impl WatchedAddress {
     async fn open(network: Network) -> Self {
-        let log = MemoryLog::default();
-        let bus = Bus::open(Arc::new(log.clone()), institution::clock).await.unwrap();
-        let institution = Institution::found(bus, CONFIRMATIONS).await;
-        let wallet = institution.wallet(network).await;
-        let account = institution.account(network).await;
-        let address = institution.address(wallet, Some(account)).await;
+        let bus = empty_bus().await;
+        bus.initialize_with(simulated_signers(), policy::with_tokens()).await;
+        let TestWallet { id: wallet, account, address, .. } =
+            bus.create_hot_wallet(network, random_public_key()).await;
         let cursors = Arc::default();
-        Self { institution, log, network, wallet, account, address, cursors }
+        Self { bus, network, wallet, account, address, cursors }
     }
 
     fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        self.institution.bus.read(look)
+        self.bus.read(look)
     }
 
     fn watch(&self, nodes: ChainNodes) -> Watching {
         let nodes = Arc::new(nodes);
-        let mut worker = Worker::new(&self.institution.bus);
+        let mut worker = Worker::new(&self.bus);
         worker.start(Blocks {
-            bus: self.institution.bus.clone(),
+            bus: self.bus.clone(),
             nodes: Arc::clone(&nodes),
             cursors: self.cursors.clone(),
             birth_heights: BTreeMap::new(),
@@ -131,7 +127,7 @@ impl Custody {
 
     /// The types of a deposit's events, without their first part.
     async fn history(&self, deposit: DepositId) -> Vec<String> {
-        let entries = entries_after(&self.log, Position::START).await;
+        let entries = entries_after(&*self.bus.log(), Position::START).await;
         let events = entries.iter().flat_map(Recorded::each);
         let own = events.filter(|happened| happened.stream == Stream::Deposit(deposit));
         own.map(|happened| happened.event.kind().trim_start_matches("deposit.").to_owned())
@@ -140,8 +136,7 @@ impl Custody {
 
     /// Checks that replaying the log gives the same state.
     async fn assert_replays(&self) {
-        let log: Arc<dyn AppendLog> = Arc::new(self.log.clone());
-        let again = Bus::open(log, institution::clock).await.unwrap();
+        let again = Bus::open(self.bus.log(), clock).await.unwrap();
         assert_eq!(again.read(|state| state.deposits.clone()), self.read(|s| s.deposits.clone()));
         assert_eq!(again.read(|state| state.accounts.clone()), self.read(|s| s.accounts.clone()));
         assert_eq!(again.read(|state| state.wallets.clone()), self.read(|s| s.wallets.clone()));
@@ -181,14 +176,20 @@ impl Watching {
     }
 }
 
+/// A compressed secp256k1 point. It's random so that no two logs share an address.
+fn random_public_key() -> [u8; 33] {
+    let key = k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng);
+    key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
+}
+
 fn is(state: &State, deposit: DepositId, name: &str) -> bool {
     state.deposits.get(&deposit).is_some_and(|deposit| deposit.name() == name)
 }
 
 /// The deposit of a payment by `fund`. The node's wallet chooses the index of the output.
-fn deposit_of(node: &dyn BitcoinRegtest, custody: &Custody, txid: &str) -> DepositId {
+fn deposit_of(node: &dyn BitcoinRegtest, watched: &WatchedAddress, txid: &str) -> DepositId {
     let entry = node.must("getrawtransaction", serde_json::json!([txid, 1]));
-    let address = serde_json::json!(custody.address.as_str());
+    let address = serde_json::json!(watched.address.as_str());
     let pays_us = |output: &serde_json::Value| {
         let script = &output["scriptPubKey"];
         script["address"] == address
@@ -196,33 +197,33 @@ fn deposit_of(node: &dyn BitcoinRegtest, custody: &Custody, txid: &str) -> Depos
     };
     let outputs = entry["vout"].as_array().unwrap();
     let index = outputs.iter().position(pays_us).expect("an output to our address");
-    DepositId::of(custody.network, &format!("{txid}:{index}"))
+    DepositId::of(watched.network, &format!("{txid}:{index}"))
 }
 
-fn deposit_at_hash(custody: &Custody, hash: &str) -> DepositId {
-    DepositId::of(custody.network, hash.trim_start_matches("0x"))
+fn deposit_at_hash(watched: &WatchedAddress, hash: &str) -> DepositId {
+    DepositId::of(watched.network, hash.trim_start_matches("0x"))
 }
 
 async fn a_deposit_is_credited_after_its_confirmations(
     node: &dyn BitcoinRegtest,
     network: Network,
 ) {
-    let custody = Custody::open(network).await;
-    let change = custody.institution.address(custody.wallet, None).await;
-    let watching = custody.watch_bitcoin(node);
+    let watched = WatchedAddress::open(network).await;
+    let change = watched.bus.next_address(watched.wallet, None).await;
+    let watching = watched.watch_bitcoin(node);
     node.fund(change.as_str(), PAID);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(node, &custody, &txid);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(node, &watched, &txid);
     node.mine(CONFIRMATIONS - 1);
-    custody.until_confirming(deposit).await;
+    watched.until_confirming(deposit).await;
     watching.until_read(node.height()).await;
-    assert_eq!((custody.total(), custody.held()), (0, 0));
+    assert_eq!((watched.total(), watched.held()), (0, 0));
     node.mine(1);
-    custody.until_credited(deposit).await;
-    assert_eq!((custody.total(), custody.held()), (u128::from(PAID), u128::from(PAID)));
-    assert_eq!(custody.history(deposit).await, ["seen", "credited"]);
-    assert_eq!(custody.read(|state| state.deposits.len()), 1, "change is nobody's deposit");
-    custody.assert_replays().await;
+    watched.until_credited(deposit).await;
+    assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
+    assert_eq!(watched.history(deposit).await, ["seen", "credited"]);
+    assert_eq!(watched.read(|state| state.deposits.len()), 1, "change is nobody's deposit");
+    watched.assert_replays().await;
     watching.kill();
 }
 
@@ -241,77 +242,82 @@ async fn a_bitcoin_deposit_is_credited_after_its_confirmations() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ether_deposit_is_credited_after_its_confirmations() {
     let node = Anvil::start();
-    let custody = Custody::open(Network::ETHEREUM_DEV).await;
-    let watching = custody.watch_anvil(&node);
-    let hash = node.fund(custody.address.as_str(), PAID_WEI);
+    let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
+    let watching = watched.watch_anvil(&node);
+    let hash = node.fund(watched.address.as_str(), PAID_WEI);
     node.mine(1);
-    let deposit = deposit_at_hash(&custody, &hash);
-    custody.until_confirming(deposit).await;
-    assert_eq!((custody.total(), custody.held()), (0, 0));
+    let deposit = deposit_at_hash(&watched, &hash);
+    watched.until_confirming(deposit).await;
+    assert_eq!((watched.total(), watched.held()), (0, 0));
     node.mine(CONFIRMATIONS - 1);
-    custody.until_credited(deposit).await;
-    assert_eq!((custody.total(), custody.held()), (PAID_WEI, PAID_WEI));
-    assert_eq!(custody.history(deposit).await, ["seen", "credited"]);
-    custody.assert_replays().await;
+    watched.until_credited(deposit).await;
+    assert_eq!((watched.total(), watched.held()), (PAID_WEI, PAID_WEI));
+    assert_eq!(watched.history(deposit).await, ["seen", "credited"]);
+    watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_made_while_the_watcher_runs_is_watched() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
     node.mine(2);
     watching.until_read(2).await;
     let mut later = Vec::new();
     for _ in 0..3 {
-        later.push(custody.institution.address(custody.wallet, Some(custody.account)).await);
+        later.push(watched.bus.next_address(watched.wallet, Some(watched.account)).await);
     }
     for address in &later {
         node.fund(address.as_str(), PAID);
     }
     node.mine(CONFIRMATIONS);
-    custody
+    watched
         .until("all credited", |state| {
             let credited = |deposit: &&Deposit| matches!(deposit, Deposit::Credited(_));
             state.deposits.values().filter(credited).count() == later.len()
         })
         .await;
-    assert_eq!(custody.total(), 3 * u128::from(PAID));
+    assert_eq!(watched.total(), 3 * u128::from(PAID));
     watching.kill();
 }
 
 /// Mines until the only deposit lacks one of the confirmations that it `needs` before anybody can
 /// spend it, checks it, and mines the last one.
-async fn assert_credited_when_mature(custody: &Custody, node: &Core, needs: u32, amount: u64) {
-    let watching = custody.watch_bitcoin(node);
+async fn assert_credited_when_mature(
+    watched: &WatchedAddress,
+    node: &Core,
+    needs: u32,
+    amount: u64,
+) {
+    let watching = watched.watch_bitcoin(node);
     node.mine(needs - 2);
     watching.until_read(node.height()).await;
-    let deposits: Vec<_> = custody.read(|state| state.deposits.keys().copied().collect());
+    let deposits: Vec<_> = watched.read(|state| state.deposits.keys().copied().collect());
     let [deposit] = deposits.as_slice() else { panic!("{deposits:?}") };
-    custody.until_confirming(*deposit).await;
-    assert_eq!((custody.total(), custody.held()), (0, 0));
+    watched.until_confirming(*deposit).await;
+    assert_eq!((watched.total(), watched.held()), (0, 0));
     node.mine(1);
-    custody.until_credited(*deposit).await;
-    assert_eq!((custody.total(), custody.held()), (u128::from(amount), u128::from(amount)));
-    custody.assert_replays().await;
+    watched.until_credited(*deposit).await;
+    assert_eq!((watched.total(), watched.held()), (u128::from(amount), u128::from(amount)));
+    watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_coinbase_is_credited_when_it_can_be_spent() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    node.must("generatetoaddress", serde_json::json!([1, custody.address.as_str()]));
-    assert_credited_when_mature(&custody, &node, 100, 50 * 100_000_000).await;
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    node.must("generatetoaddress", serde_json::json!([1, watched.address.as_str()]));
+    assert_credited_when_mature(&watched, &node, 100, 50 * 100_000_000).await;
 }
 
 /// A peg-out is money that was in Litecoin's extension block (MWEB).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peg_out_is_credited_when_it_can_be_spent() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    node.peg_out(custody.address.as_str(), PAID);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    node.peg_out(watched.address.as_str(), PAID);
     node.mine(1);
-    assert_credited_when_mature(&custody, &node, 6, PAID).await;
+    assert_credited_when_mature(&watched, &node, 6, PAID).await;
 }

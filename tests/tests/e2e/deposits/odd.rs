@@ -4,14 +4,13 @@
 //! - For a while, the node doesn't know what became of the transactions in block 3.
 //! - It refuses to send all receipts of block 4 at once.
 
-use super::{CONFIRMATIONS, Custody, PAID_WEI, institution};
+use super::{CONFIRMATIONS, PAID_WEI, WatchedAddress, policy};
 use serde_json::{Value, json};
 use strongroom_chains::ethereum::Chain;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{Network, deposit::Deposit};
 use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 use strongroom_sandbox::regtest::{Anvil, COIN, serve_json};
-use strongroom_store::ReadLog as _;
 
 /// The proxy's answers to calls about each block.
 struct Oddities {
@@ -69,33 +68,33 @@ fn proxy(node: Anvil) -> ChainNodes {
 #[tokio::test(flavor = "multi_thread")]
 async fn odd_answers_of_a_node_lose_no_deposit() {
     let node = Anvil::start();
-    let custody = Custody::open(Network::ETHEREUM_DEV).await;
-    let watching = custody.watch(proxy(node.shared()));
+    let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
+    let watching = watched.watch(proxy(node.shared()));
     let coin = node.deploy(COIN);
-    assert!(coin.eq_ignore_ascii_case(institution::COIN_CONTRACT), "{coin}");
+    assert!(coin.eq_ignore_ascii_case(policy::COIN_CONTRACT), "{coin}");
     // Each of the odd blocks, and an ordinary one after them.
     for _ in 2..=5 {
-        node.fund(custody.address.as_str(), PAID_WEI);
-        node.pay_token(&coin, custody.address.as_str(), 5_000);
+        node.fund(watched.address.as_str(), PAID_WEI);
+        node.pay_token(&coin, watched.address.as_str(), 5_000);
         node.mine(1);
     }
     node.mine(CONFIRMATIONS);
     let is_credited = |deposit: &&Deposit| matches!(deposit, Deposit::Credited(_));
-    custody
+    watched
         .until("credited", |state| state.deposits.values().filter(is_credited).count() == 8)
         .await;
     watching.until_read(5 + u64::from(CONFIRMATIONS)).await;
     watching.kill();
-    for deposit in custody.read(|state| state.deposits.keys().copied().collect::<Vec<_>>()) {
-        assert_eq!(custody.history(deposit).await, ["seen", "credited"]);
+    for deposit in watched.read(|state| state.deposits.keys().copied().collect::<Vec<_>>()) {
+        assert_eq!(watched.history(deposit).await, ["seen", "credited"]);
     }
-    assert_eq!((custody.total(), custody.held()), (4 * PAID_WEI, 4 * PAID_WEI));
+    assert_eq!((watched.total(), watched.held()), (4 * PAID_WEI, 4 * PAID_WEI));
 
     // Another node answers all at once. Its blocks are read again, without any effect.
-    let head = custody.log.head();
-    custody.cursors.saved().clear();
-    let watching = custody.watch_anvil(&node);
+    let head = watched.bus.log().head();
+    watched.cursors.saved().clear();
+    let watching = watched.watch_anvil(&node);
     watching.until_read(5 + u64::from(CONFIRMATIONS)).await;
     watching.kill();
-    assert_eq!(custody.log.head(), head);
+    assert_eq!(watched.bus.log().head(), head);
 }

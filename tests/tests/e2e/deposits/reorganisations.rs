@@ -1,113 +1,113 @@
 //! Reorganisations of the chain. Each deposit that a chain no longer has is reversed by an event,
 //! whether it was credited or not.
 
-use super::{CONFIRMATIONS, Custody, PAID, PAID_WEI, deposit_at_hash, deposit_of};
+use super::{CONFIRMATIONS, PAID, PAID_WEI, WatchedAddress, deposit_at_hash, deposit_of};
 use strongroom_domain::Network;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reorganisation_before_the_credit_delays_it() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(1);
-    custody.until_confirming(deposit).await;
+    watched.until_confirming(deposit).await;
     let first = node.block_hash(node.height());
     // The payment returns to the memory pool and is included in the new branch's first block. That
     // branch is a block longer, so the payment has two confirmations.
     node.reorganise(1);
-    custody
+    watched
         .until("seen in another block", |state| {
             let seen = state.deposits[&deposit].seen().unwrap();
             seen.block.hash != first && state.deposits[&deposit].name() == "confirming"
         })
         .await;
     watching.until_read(node.height()).await;
-    assert_eq!(custody.total(), 0);
+    assert_eq!(watched.total(), 0);
     node.mine(CONFIRMATIONS - 2);
-    custody.until_credited(deposit).await;
-    assert_eq!(custody.history(deposit).await, ["seen", "reorganised", "seen-again", "credited"]);
-    assert_eq!((custody.total(), custody.held()), (u128::from(PAID), u128::from(PAID)));
-    custody.assert_replays().await;
+    watched.until_credited(deposit).await;
+    assert_eq!(watched.history(deposit).await, ["seen", "reorganised", "seen-again", "credited"]);
+    assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
+    watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_credited_deposit_that_is_mined_again_is_credited_again() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     let first = node.mine(CONFIRMATIONS).remove(0);
-    custody.until_credited(deposit).await;
+    watched.until_credited(deposit).await;
     node.reorganise(CONFIRMATIONS);
-    custody
+    watched
         .until("credited in another block", |state| {
             let current = &state.deposits[&deposit];
             current.seen().unwrap().block.hash != first && current.name() == "credited"
         })
         .await;
     assert_eq!(
-        custody.history(deposit).await,
+        watched.history(deposit).await,
         ["seen", "credited", "reorganised", "seen-again", "credited"]
     );
-    assert_eq!((custody.total(), custody.held()), (u128::from(PAID), u128::from(PAID)));
-    custody.assert_replays().await;
+    assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
+    watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deposit_is_reversed_if_its_inputs_are_spent_elsewhere() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
-    custody.until_credited(deposit).await;
+    watched.until_credited(deposit).await;
     node.reorganise_away(&txid);
-    custody.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
+    watched.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
     watching.until_read(node.height()).await;
-    assert_eq!(custody.history(deposit).await, ["seen", "credited", "reorganised"]);
-    assert_eq!((custody.total(), custody.held()), (0, 0));
-    custody.assert_replays().await;
+    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reorganised"]);
+    assert_eq!((watched.total(), watched.held()), (0, 0));
+    watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reorganisation_while_the_watcher_was_down_is_found() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let gone = node.fund(custody.address.as_str(), PAID);
-    let gone_deposit = deposit_of(&node, &custody, &gone);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let gone = node.fund(watched.address.as_str(), PAID);
+    let gone_deposit = deposit_of(&node, &watched, &gone);
     node.mine(CONFIRMATIONS);
-    custody.until_credited(gone_deposit).await;
+    watched.until_credited(gone_deposit).await;
     watching.kill();
     node.reorganise_away(&gone);
-    let new = node.fund(custody.address.as_str(), 2 * PAID);
-    let new_deposit = deposit_of(&node, &custody, &new);
+    let new = node.fund(watched.address.as_str(), 2 * PAID);
+    let new_deposit = deposit_of(&node, &watched, &new);
     // Also after a long time.
     node.mine(200);
-    let watching = custody.watch_bitcoin(&node);
-    custody.until_credited(new_deposit).await;
-    assert_eq!(custody.history(gone_deposit).await, ["seen", "credited", "reorganised"]);
-    assert_eq!(custody.total(), 2 * u128::from(PAID));
+    let watching = watched.watch_bitcoin(&node);
+    watched.until_credited(new_deposit).await;
+    assert_eq!(watched.history(gone_deposit).await, ["seen", "credited", "reorganised"]);
+    assert_eq!(watched.total(), 2 * u128::from(PAID));
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_that_is_shorter_for_a_while_reverses_no_deposit() {
     let node = Core::litecoind();
-    let custody = Custody::open(Network::LITECOIN_REGTEST).await;
-    let watching = custody.watch_bitcoin(&node);
-    let txid = node.fund(custody.address.as_str(), PAID);
-    let deposit = deposit_of(&node, &custody, &txid);
+    let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
+    let watching = watched.watch_bitcoin(&node);
+    let txid = node.fund(watched.address.as_str(), PAID);
+    let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
-    custody.until_credited(deposit).await;
+    watched.until_credited(deposit).await;
     // The node loses its last blocks, as after a restore from a backup, and gets them again.
     let lowest = node.height() - u64::from(CONFIRMATIONS) + 1;
     let lost = node.block_hash(lowest);
@@ -117,24 +117,24 @@ async fn a_chain_that_is_shorter_for_a_while_reverses_no_deposit() {
     node.must("reconsiderblock", serde_json::json!([lost]));
     node.mine(1);
     watching.until_read(height + 1).await;
-    assert_eq!(custody.history(deposit).await, ["seen", "credited"]);
+    assert_eq!(watched.history(deposit).await, ["seen", "credited"]);
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ether_deposit_that_is_reorganised_away_is_reversed() {
     let node = Anvil::start();
-    let custody = Custody::open(Network::ETHEREUM_DEV).await;
-    let watching = custody.watch_anvil(&node);
-    let hash = node.fund(custody.address.as_str(), PAID_WEI);
-    let deposit = deposit_at_hash(&custody, &hash);
+    let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
+    let watching = watched.watch_anvil(&node);
+    let hash = node.fund(watched.address.as_str(), PAID_WEI);
+    let deposit = deposit_at_hash(&watched, &hash);
     node.mine(CONFIRMATIONS);
-    custody.until_credited(deposit).await;
+    watched.until_credited(deposit).await;
     node.reorganise(CONFIRMATIONS);
     node.mine(1);
-    custody.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
-    assert_eq!(custody.history(deposit).await, ["seen", "credited", "reorganised"]);
-    assert_eq!((custody.total(), custody.held()), (0, 0));
-    custody.assert_replays().await;
+    watched.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
+    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reorganised"]);
+    assert_eq!((watched.total(), watched.held()), (0, 0));
+    watched.assert_replays().await;
     watching.kill();
 }

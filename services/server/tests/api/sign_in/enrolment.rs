@@ -4,16 +4,16 @@ use serde_json::{Value, json};
 use strongroom_credentials::{Invitation, Program};
 
 use crate::{
-    house::{Browser, House, TestClock, cli},
+    home::{Browser, ServerHome, TestClock, cli},
     proofs::witnessed,
 };
 
 #[tokio::test]
 async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&invitation, "Ada").await;
     let cookie = reply.set_cookie().unwrap();
@@ -41,10 +41,10 @@ async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
 
 #[tokio::test]
 async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     for _ in 0..2 {
         let reply = ada.by_invitation(&invitation).await;
@@ -76,9 +76,9 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
 
 #[tokio::test]
 async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut slow = Browser::new(&server);
     let reply = slow.by_invitation(&invitation).await;
     slow.enter(reply);
@@ -94,16 +94,16 @@ async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
 
 #[tokio::test]
 async fn all_invalid_invitations_get_the_same_answer() {
-    let house = House::new();
-    let old = house.invite("ada");
+    let home = ServerHome::new();
+    let old = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut thief = Browser::new(&server);
     let reply = thief.by_invitation(&old).await;
     thief.enter(reply);
     server.stop().await;
-    let [new, to_compliance] = house.invite_to_both("ada");
-    let server = house.serve_at(&clock).await;
+    let [new, to_compliance] = home.invite_to_both("ada");
+    let server = home.serve_at(&clock).await;
     // The new invitation also ends sessions by the old one.
     let mut browser = Browser::new(&server);
     browser.cookie = thief.cookie;
@@ -126,26 +126,26 @@ async fn all_invalid_invitations_get_the_same_answer() {
 /// Nobody knows then which invitations were used.
 #[tokio::test]
 async fn no_invitation_works_after_the_servers_state_is_lost() {
-    let house = House::new();
-    let old = house.invite("ada");
-    let (server, _witnesses) = witnessed(&house, "").await;
-    while !house.path("data/checkpoint").exists() {
+    let home = ServerHome::new();
+    let old = home.invite("ada");
+    let (server, _witnesses) = witnessed(&home, "").await;
+    while !home.path("data/checkpoint").exists() {
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     server.stop().await;
     for file in ["state.db", "state.db-wal", "state.db-shm"] {
-        let _ = std::fs::remove_file(house.path("data").join(file));
+        let _ = std::fs::remove_file(home.path("data").join(file));
     }
     let clock = TestClock::default();
     // Also after another start.
     for _ in 0..2 {
-        let server = house.serve_at(&clock).await;
+        let server = home.serve_at(&clock).await;
         let refused = Browser::new(&server).by_invitation(&old).await;
         refused.is_problem(403, "invitation-refused");
         server.stop().await;
     }
-    let new = house.invite("ada");
-    let server = house.serve_at(&clock).await;
+    let new = home.invite("ada");
+    let server = home.serve_at(&clock).await;
     Browser::new(&server).enrol_passkey(&new, "ada").await.good();
     server.stop().await;
 }
@@ -153,11 +153,11 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
 /// It also ends their sessions.
 #[tokio::test]
 async fn a_new_invitation_replaces_the_account_of_its_person() {
-    let house = House::new();
+    let home = ServerHome::new();
     let clock = TestClock::default();
-    let first = house.invite("ada");
-    let second = house.invite("bob");
-    let server = house.serve_at(&clock).await;
+    let first = home.invite("ada");
+    let second = home.invite("bob");
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&first, "ada").await;
     ada.enter(reply);
@@ -168,8 +168,8 @@ async fn a_new_invitation_replaces_the_account_of_its_person() {
     let Browser { cookie, passkey, .. } = ada;
     let of_bob = bob.cookie;
     server.stop().await;
-    let again = house.invite("ada");
-    let server = house.serve_at(&clock).await;
+    let again = home.invite("ada");
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     ada.cookie = cookie;
     // The new invitation changes nothing until it has enrolled a passkey. Sessions continue after a restart.

@@ -8,14 +8,14 @@ use strongroom_api::access::{Credentials, People};
 use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::{LogLocation, Options};
 
-use crate::house::{Browser, House, TestClock, person};
+use crate::home::{Browser, ServerHome, TestClock, person};
 
 #[tokio::test]
 async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&invitation, "ada").await;
     let welcome = ada.enter(reply);
@@ -41,9 +41,9 @@ async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
 
 #[tokio::test]
 async fn strangers_who_guess_keep_nobody_from_signing_in() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&invitation, "ada").await;
     let welcome = ada.enter(reply);
@@ -62,10 +62,10 @@ async fn strangers_who_guess_keep_nobody_from_signing_in() {
 /// So strangers who begin to sign in can't end what others have begun.
 #[tokio::test]
 async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     ada.enrol_passkey(&invitation, "ada").await.good();
     let ask = async |name: &str| {
@@ -80,7 +80,7 @@ async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
         json!({ "ceremony": challenge["ceremony"], "credential": credential })
     });
     server.stop().await;
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let there = Browser::new(&server);
     let finish = async |shown: &Value| there.own("POST", "/sign-in/passkey/finish", shown).await;
     finish(&shown[0]).await.good();
@@ -95,10 +95,10 @@ async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
 
 #[tokio::test]
 async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     ada.enrol_passkey(&invitation, "ada").await.good();
     let passkey_options = async |name: &str| {
@@ -144,17 +144,17 @@ async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
 
 #[tokio::test]
 async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     ada.enrol_passkey(&invitation, "ada").await.good();
     ada.sign_in("ada").await.good();
     // A passkey counts its uses. This is as if somebody had used a copy meanwhile, many times.
-    let log = LogLocation::Sqlite(house.path("data/log.db"));
-    let file = house.path("data/state.db");
-    let sealer = Arc::clone(&house.sealer);
+    let log = LogLocation::Sqlite(home.path("data/log.db"));
+    let file = home.path("data/state.db");
+    let sealer = Arc::clone(&home.sealer);
     let state = ServerState::open(&log, &Options::default(), &file, sealer).await.unwrap();
     let count = |credentials: &mut Credentials| {
         let mut json = serde_json::to_value(&*credentials).unwrap();
@@ -166,14 +166,14 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
     ada.sign_in("ada").await.is_problem(401, "sign-in-refused");
     server.stop().await;
     // The job looks for such passkeys at each start, and every minute.
-    let server = house.serve_at(&clock).await;
-    let kim = house.token("kim");
+    let server = home.serve_at(&clock).await;
+    let kim = home.token("kim");
     for _ in 0..1000 {
         let alarms = server.get(&kim, "/alarms").await.body;
         let mut alarms = alarms.as_array().unwrap().iter();
         if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "copied-passkeys") {
             assert_eq!(alarm["role"], "administrator");
-            assert_eq!(alarm["subject"], "00000000-0000-4000-8000-000000000001");
+            assert_eq!(alarm["subject"], person("ada").to_string());
             server.stop().await;
             return;
         }

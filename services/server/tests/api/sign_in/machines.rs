@@ -13,7 +13,7 @@ use strongroom_domain::{
 };
 use strongroom_follower::AskError;
 
-use crate::house::{Browser, House, PEOPLE, Reply, TestClock, UNCERTAIN_S, seeded};
+use crate::home::{Browser, Reply, ServerHome, TestClock, UNCERTAIN_S, person, seeded};
 
 /// The machine's id, and the seed of its key.
 const ID: &str = "00000000-0000-4000-8000-0000000000b1";
@@ -84,10 +84,10 @@ const ACCOUNTS: (&str, &str) = ("POST", "/api/v1/accounts");
 
 #[tokio::test]
 async fn a_machine_signs_each_request_once_with_its_body() {
-    let house = House::new();
+    let home = ServerHome::new();
     let clock = TestClock::default();
-    house.agree(vec![machine(&clock, &[], &[])]);
-    let server = house.serve_at(&clock).await;
+    home.agree(vec![machine(&clock, &[], &[])]);
+    let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
     let key = seeded(SEED);
@@ -121,13 +121,13 @@ async fn a_machine_signs_each_request_once_with_its_body() {
 
 #[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
-    let house = House::new();
+    let home = ServerHome::new();
     let PeopleChange::EnrolMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
         unreachable!()
     };
     let machine = Machine { roles: [Role::Compliance].into(), ..usual };
-    house.agree(vec![PeopleChange::EnrolMachine(machine)]);
-    let server = house.serve_for_machines("").await;
+    home.agree(vec![PeopleChange::EnrolMachine(machine)]);
+    let server = home.serve_for_machines("").await;
     let client = |seed| server.machine(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
     assert!(matches!(client(78).entries(0, 0).await, Err(AskError::Unavailable(_))));
@@ -141,17 +141,17 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
 
 #[tokio::test]
 async fn signatures_from_before_a_start_must_be_made_again() {
-    let house = House::new();
+    let home = ServerHome::new();
     let clock = TestClock::default();
-    house.agree(vec![machine(&clock, &[], &[])]);
-    let server = house.serve_at(&clock).await;
+    home.agree(vec![machine(&clock, &[], &[])]);
+    let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
     let signed = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
     send(&browser, &signed).await.good();
     server.stop().await;
     // This or another server, which doesn't know the nonce.
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let browser = Browser::new(&server);
     send(&browser, &signed).await.is_problem(503, "unavailable");
     clock.pass(UNCERTAIN_S);
@@ -163,10 +163,10 @@ async fn signatures_from_before_a_start_must_be_made_again() {
 
 #[tokio::test]
 async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
-    let house = House::new();
+    let home = ServerHome::new();
     let clock = TestClock::default();
-    house.agree(vec![machine(&clock, &["read-me"], &["192.0.2.0/24"])]);
-    let server = house.serve_at(&clock).await;
+    home.agree(vec![machine(&clock, &["read-me"], &["192.0.2.0/24"])]);
+    let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let mut browser = Browser::new(&server);
     let key = seeded(SEED);
@@ -190,14 +190,13 @@ async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
 
 #[tokio::test]
 async fn a_stolen_token_is_useless_from_another_address() {
-    let house = House::new();
-    let out = house.path("bound.token");
-    let (_, ian, _) = PEOPLE.iter().find(|(name, ..)| *name == "ian").unwrap();
-    let issue = ["--person", ian, "--out", out.to_str().unwrap()];
+    let home = ServerHome::new();
+    let out = home.path("bound.token");
+    let issue = ["--person", &person("ian").to_string(), "--out", out.to_str().unwrap()];
     let bound = ["--role", "initiator", "--network", "192.0.2.0/24"];
-    house.say_token("issue", &[&issue[..], &bound].concat()).unwrap();
+    home.say_token("issue", &[&issue[..], &bound].concat()).unwrap();
     let token = std::fs::read_to_string(&out).unwrap().trim().to_owned();
-    let server = house.serve_at(&TestClock::default()).await;
+    let server = home.serve_at(&TestClock::default()).await;
     let mut browser = Browser::new(&server);
     let bearer = format!("Bearer {token}");
     let headers = [("authorization", bearer.as_str())];
@@ -212,7 +211,7 @@ async fn a_stolen_token_is_useless_from_another_address() {
     assert_eq!(reply.status, 403);
     server.stop().await;
     // Without a trusted proxy, the header that a thief writes is ignored.
-    let server = house.serve().await;
+    let server = home.serve().await;
     let spoofed = [headers[0], ("x-forwarded-for", "192.0.2.7")];
     let reply = server.send("GET", "/api/v1/me", &spoofed, "").await;
     reply.is_problem(401, "unauthenticated");

@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::house::{Browser, House};
+use crate::home::{Browser, ServerHome};
 
 /// A process that is killed when this is dropped.
 struct Served(Child);
@@ -23,17 +23,17 @@ impl Drop for Served {
 }
 
 /// Starts the program with the most detailed log, and returns its URL.
-async fn serve(house: &House) -> (Served, String) {
-    let config = house.configured(
+async fn serve(home: &ServerHome) -> (Served, String) {
+    let config = home.configured(
         "[log]\nformat = \"json\"\nfilter = \"debug,strongroom=trace\"\n\
          [sign_in]\norigin = \"http://localhost:3008\"\n",
     );
-    let log = File::create(house.path("server.log")).unwrap();
+    let log = File::create(home.path("server.log")).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
     let command = command.args(["serve", "--config"]).arg(config).stderr(log);
     let served = Served(command.spawn().unwrap());
     for _ in 0..600 {
-        let server_log = std::fs::read_to_string(house.path("server.log")).unwrap();
+        let server_log = std::fs::read_to_string(home.path("server.log")).unwrap();
         let lines = server_log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let address = lines.into_iter().find_map(|line| {
             let fields = &line["fields"];
@@ -46,7 +46,7 @@ async fn serve(house: &House) -> (Served, String) {
     }
     panic!(
         "the server did not start: {}",
-        std::fs::read_to_string(house.path("server.log")).unwrap()
+        std::fs::read_to_string(home.path("server.log")).unwrap()
     );
 }
 
@@ -68,10 +68,10 @@ fn files(folder: &Path, contents: &mut Vec<String>) {
 
 #[tokio::test]
 async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let of_bob = house.invite("bob");
-    let (server, url) = serve(&house).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let of_bob = home.invite("bob");
+    let (server, url) = serve(&home).await;
     let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
     let reply = ada.enrol_passkey(&invitation, name).await;
     let welcome = ada.enter(reply);
@@ -102,8 +102,8 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
         canaries.extend([code.to_owned(), code.replace('-', "")]);
     }
     let mut written = Vec::new();
-    files(&house.path("data"), &mut written);
-    let server_log = text(&std::fs::read(house.path("server.log")).unwrap());
+    files(&home.path("data"), &mut written);
+    let server_log = text(&std::fs::read(home.path("server.log")).unwrap());
     assert!(server_log.contains("signing in failed"), "the test has the server's log");
     assert!(!server_log.contains(name), "a name is personal");
     for canary in &canaries {

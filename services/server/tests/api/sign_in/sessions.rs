@@ -1,6 +1,6 @@
 //! Sessions: ids are always new, time is limited, and a cookie alone changes nothing.
 
-use crate::house::{Browser, House, Running, TestClock};
+use crate::home::{Browser, Running, ServerHome, TestClock};
 use serde_json::{Value, json};
 
 async fn signed_in(server: &Running, invitation: &str) -> Browser {
@@ -12,9 +12,9 @@ async fn signed_in(server: &Running, invitation: &str) -> Browser {
 
 #[tokio::test]
 async fn an_id_that_an_attacker_planted_is_never_a_session() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let planted = "5".repeat(64);
     ada.cookie = Some(planted.clone());
@@ -43,9 +43,9 @@ async fn an_id_that_an_attacker_planted_is_never_a_session() {
 
 #[tokio::test]
 async fn a_cookie_without_our_own_page_changes_nothing() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let server = home.serve_at(&TestClock::default()).await;
     let ada = signed_in(&server, &invitation).await;
     let origin = ("origin", ada.origin.as_str());
     let csrf = ("x-csrf-token", ada.csrf.as_str());
@@ -77,10 +77,10 @@ async fn a_cookie_without_our_own_page_changes_nothing() {
 
 #[tokio::test]
 async fn a_session_ends_when_idle_or_after_twelve_hours() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = signed_in(&server, &invitation).await;
     clock.pass(14 * 60);
     ada.get("/me").await.good();
@@ -104,10 +104,10 @@ async fn a_session_ends_when_idle_or_after_twelve_hours() {
 
 #[tokio::test]
 async fn a_person_sees_their_sessions_and_ends_one_or_all() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let of_bob = house.invite("bob");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let of_bob = home.invite("bob");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut ada = signed_in(&server, &invitation).await;
     let first = ada.cookie.clone();
     let reply = ada.sign_in("ada").await;
@@ -140,10 +140,10 @@ async fn a_person_sees_their_sessions_and_ends_one_or_all() {
 /// The proof must come from the same address.
 #[tokio::test]
 async fn an_important_request_needs_a_recent_step_up() {
-    let house = House::new();
-    let invitation = house.invite("ada");
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
     let clock = TestClock::default();
-    let server = house.serve_at(&clock).await;
+    let server = home.serve_at(&clock).await;
     let mut ada = signed_in(&server, &invitation).await;
     ada.own("POST", "/recovery-codes", &Value::Null).await.good();
     clock.pass(5 * 60);
@@ -168,10 +168,10 @@ async fn an_important_request_needs_a_recent_step_up() {
 
 #[tokio::test]
 async fn a_challenge_works_once_and_only_for_its_person() {
-    let house = House::new();
-    let invitation = house.invite("ada");
-    let of_bob = house.invite("bob");
-    let server = house.serve_at(&TestClock::default()).await;
+    let home = ServerHome::new();
+    let invitation = home.invite("ada");
+    let of_bob = home.invite("bob");
+    let server = home.serve_at(&TestClock::default()).await;
     let mut ada = signed_in(&server, &invitation).await;
     let mut bob = Browser::new(&server);
     let reply = bob.enrol_passkey(&of_bob, "bob").await;

@@ -1,25 +1,23 @@
 //! Two servers of one log on PostgreSQL. The second one takes over with an old copy of the first one's data directory.
 //! It still knows which sessions, codes and tokens have ended, because both servers keep that in the database.
 
-use crate::{
-    house::{Browser, House, TestClock, admin},
-    postgres::Cluster,
-};
+use crate::home::{Browser, ServerHome, TestClock, admin};
 use serde_json::{Value, json};
+use strongroom_store_testkit::postgres::Cluster;
 
 #[tokio::test]
 async fn after_a_takeover_nothing_that_ended_works_again() {
-    let house = House::new();
-    let [invitation, of_bob] = ["ada", "bob"].map(|name| house.invite(name));
+    let home = ServerHome::new();
+    let [invitation, of_bob] = ["ada", "bob"].map(|name| home.invite(name));
     let cluster = Cluster::start();
     let log = cluster.database();
-    let file = house.path("data/log.db");
+    let file = home.path("data/log.db");
     admin(&["ledger", "copy", "--from", file.to_str().unwrap(), "--to", &log]).unwrap();
     let store = format!("[log_store]\nlocation = {log:?}\n");
-    let second = house.twin();
+    let second = home.twin();
     let clock = TestClock::default();
 
-    let server = house.serve_with_at(&store, &clock).await;
+    let server = home.serve_with_at(&store, &clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enrol_passkey(&invitation, "ada").await;
     let codes = ada.enter(reply)["recovery_codes"].clone();
@@ -33,19 +31,19 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     let reply = bob.enrol_passkey(&of_bob, "bob").await;
     bob.enter(reply);
     assert_eq!(bob.own("DELETE", "/session", &Value::Null).await.status, 204);
-    let token = server.get(&house.token("ian"), "/me").await.text("token");
-    house.configured("");
-    let elsewhere = house.say_token("revoke", &[&token]).unwrap_err();
+    let token = server.get(&home.token("ian"), "/me").await.text("token");
+    home.configured("");
+    let elsewhere = home.say_token("revoke", &[&token]).unwrap_err();
     assert!(elsewhere.to_string().contains("[log_store]"), "{elsewhere}");
-    house.configured(&store);
-    house.say_token("revoke", &[&token]).unwrap();
-    server.get(&house.token("ian"), "/me").await.is_problem(401, "unauthenticated");
+    home.configured(&store);
+    home.say_token("revoke", &[&token]).unwrap();
+    server.get(&home.token("ian"), "/me").await.is_problem(401, "unauthenticated");
     let cookies = [ada.cookie, bob.cookie];
     server.stop().await;
 
     let server = second.serve_with_at(&store, &clock).await;
-    server.get(&house.token("ian"), "/me").await.is_problem(401, "unauthenticated");
-    assert_eq!(server.get(&house.token("kim"), "/me").await.status, 200);
+    server.get(&home.token("ian"), "/me").await.is_problem(401, "unauthenticated");
+    assert_eq!(server.get(&home.token("kim"), "/me").await.status, 200);
     let mut there = Browser::new(&server);
     there.by_invitation(&invitation).await.is_problem(403, "invitation-refused");
     there.by_recovery_code("ada", &codes[0]).await.is_problem(401, "sign-in-refused");

@@ -1,0 +1,85 @@
+//! Simulated signers, which confirm keys but never run.
+
+use std::sync::Arc;
+use strongroom_commands::{
+    Bus,
+    checkpoints::{
+        Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Settings,
+    },
+    signers::{HeadSigner, Signers},
+    worker::Worker,
+};
+use strongroom_domain::{
+    Bytes, SignerId,
+    charter::Enrolment,
+    key::{Custody, Protocol},
+};
+use strongroom_domain_testkit::{genesis::simulated_signer, names::signer};
+use strongroom_eventlog::{LogVerifier, TreeHead};
+use strongroom_transport::TlsKey;
+
+/// The generator of secp256k1: the public key whose private key is 1.
+pub fn generator() -> [u8; 33] {
+    let key = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+    hex::decode(key).unwrap().try_into().unwrap()
+}
+
+/// The enrollments of signers 1 and 2.
+pub fn simulated_signers() -> Vec<Enrolment> {
+    (1..=2).map(simulated_signer).collect()
+}
+
+/// The [`simulated_signers`] that hold a key of this protocol.
+pub fn participants(protocol: Protocol) -> Vec<SignerId> {
+    match protocol.custody() {
+        Custody::Shares => vec![signer(1), signer(2)],
+        Custody::Whole => vec![signer(1)],
+        Custody::Cosigners => panic!("a multisig key needs real signers"),
+    }
+}
+
+/// The key with which the server connects to signers.
+pub fn server_key() -> TlsKey {
+    TlsKey::from_seed(&[7; 32])
+}
+
+/// No checkpoint is signed or cosigned, because transfers wait before they need one.
+struct NoLogKeys;
+
+impl CheckpointSigner for NoLogKeys {
+    fn sign(&self, _: &LogVerifier, _: TreeHead) -> Result<String, String> {
+        Err("this test has no log keys".to_owned())
+    }
+}
+
+impl HeadSigner for NoLogKeys {
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
+        Err("this test has no log keys".to_owned())
+    }
+}
+
+impl CheckpointKeeper for NoLogKeys {
+    fn keep(&self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn keep_earlier(&self, _: &[&str]) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Connections to no signers.
+pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
+    let board = Board::new(None);
+    let head_signer: Arc<dyn HeadSigner> = Arc::new(NoLogKeys);
+    let signers = Signers::start(bus, &server_key(), Vec::new(), &board, &head_signer);
+    let parts = CheckpointParts {
+        bus: bus.clone(),
+        board,
+        witnesses: signers.witnesses(bus),
+        signer: Arc::new(NoLogKeys),
+        keeper: Arc::new(NoLogKeys),
+        settings: Settings::default(),
+    };
+    (signers, Checkpoints::start(parts, &mut Worker::new(bus)))
+}

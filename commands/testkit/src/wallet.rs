@@ -1,0 +1,55 @@
+//! [`TestWallet`], and builders for its deposits and withdrawals. Amounts are in base units.
+
+use strongroom_chains::address_of;
+use strongroom_domain::{
+    AccountId, Address, Amount, Intent, Network, TransferId, WalletId,
+    deposit::{BlockRef, DepositSeen, Origin},
+};
+use strongroom_domain_testkit::builders::withdrawal_intent;
+use uuid::Uuid;
+
+/// The external address that withdrawals pay. Its private key is 2.
+pub fn payee(network: Network) -> Address {
+    let key = "02c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5";
+    let key: [u8; 33] = hex::decode(key).unwrap().try_into().unwrap();
+    address_of(network, &key).unwrap()
+}
+
+/// Identifies a wallet and one client account in its native asset.
+#[derive(Clone)]
+pub struct TestWallet {
+    pub id: WalletId,
+    pub network: Network,
+    pub account: AccountId,
+    /// The account's deposit address.
+    pub address: Address,
+}
+
+impl TestWallet {
+    /// A deposit to the account in block 1, whose hash is zero. `place` identifies it on the chain.
+    pub fn deposit(&self, place: String, amount: u128) -> DepositSeen {
+        DepositSeen {
+            wallet: self.id,
+            address: self.address.clone(),
+            account: self.account,
+            asset: self.network.native_asset(),
+            amount: Amount::new(amount),
+            origin: Origin::Payment,
+            place,
+            block: BlockRef { height: 1, hash: "00".repeat(32) },
+            senders: None,
+        }
+    }
+
+    /// A withdrawal to the [`payee`], with a new transfer ID.
+    pub fn intent(&self, amount: u128, max_fee: u128) -> Intent {
+        self.intent_to(payee(self.network), amount, max_fee)
+    }
+
+    /// Like [`Self::intent`], for any destination.
+    pub fn intent_to(&self, destination: Address, amount: u128, max_fee: u128) -> Intent {
+        let transfer = TransferId(Uuid::now_v7());
+        let asset = self.network.native_asset();
+        withdrawal_intent(transfer, self.account, self.id, asset, destination, amount, max_fee)
+    }
+}

@@ -1,0 +1,162 @@
+//! Runs the checkpoint publisher on an in-memory log with three witnesses.
+
+use super::witness::TestWitness;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use strongroom_commands::Bus;
+use strongroom_commands::checkpoints::{
+    Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, CosignedCheckpoint,
+    Settings, Witness,
+};
+use strongroom_commands::worker::{Wakeup, Worker};
+use strongroom_commands_testkit::{BusExt as _, empty_bus};
+use strongroom_domain::Network;
+use strongroom_domain_testkit::{
+    checkpoints::log_keys,
+    genesis::{charter_for, genesis_command, policy_for, simulated_signer},
+    names::{LOG, clock},
+};
+use strongroom_eventlog::{LogKeys, LogVerifier, TreeHead};
+use tokio::sync::watch;
+
+/// The signers that witness the log. Two of them are enough, unless a key requires more.
+const SIGNERS: [u8; 3] = [1, 2, 3];
+
+/// No round begins unless a caller asks for it.
+pub(crate) fn on_demand() -> Settings {
+    Settings {
+        every: Duration::from_hours(1),
+        entries: u64::MAX,
+        cover_timeout: Duration::from_mins(1),
+    }
+}
+
+/// The log's keys. Counts the signatures.
+pub(crate) struct Keys {
+    keys: LogKeys,
+    signed: AtomicU64,
+}
+
+impl Keys {
+    pub(crate) fn signature_count(&self) -> u64 {
+        self.signed.load(Ordering::SeqCst)
+    }
+}
+
+impl CheckpointSigner for Keys {
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
+        assert_eq!(*log, self.keys.verifier());
+        self.signed.fetch_add(1, Ordering::SeqCst);
+        let now = strongroom_eventlog::Timestamp::from_micros(clock().micros());
+        Ok(self.keys.sign(head, now).unwrap().note().to_string())
+    }
+}
+
+/// Saves the checkpoint in memory, unless `broken` says why it can't.
+#[derive(Default)]
+pub(crate) struct MemoryKeeper {
+    kept: Mutex<Option<String>>,
+    pub(crate) earlier: Mutex<Vec<String>>,
+    pub(crate) broken: Mutex<Option<String>>,
+}
+
+impl MemoryKeeper {
+    pub(crate) fn kept(&self) -> Option<String> {
+        self.kept.lock().unwrap().clone()
+    }
+}
+
+impl CheckpointKeeper for MemoryKeeper {
+    fn keep(&self, checkpoint: &str) -> Result<(), String> {
+        if let Some(reason) = self.broken.lock().unwrap().clone() {
+            return Err(reason);
+        }
+        *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
+        Ok(())
+    }
+
+    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), String> {
+        *self.earlier.lock().unwrap() = checkpoints.iter().map(ToString::to_string).collect();
+        Ok(())
+    }
+}
+
+/// The running job.
+pub(crate) struct Publisher {
+    checkpoints: Checkpoints,
+    pub(crate) worker: Worker,
+}
+
+impl std::ops::Deref for Publisher {
+    type Target = Checkpoints;
+
+    fn deref(&self) -> &Checkpoints {
+        &self.checkpoints
+    }
+}
+
+/// A publisher's dependencies. They outlive it, so that tests can restart it.
+pub(crate) struct PublisherParts {
+    pub(crate) bus: Bus,
+    pub(crate) witnesses: Vec<TestWitness>,
+    pub(crate) keys: Arc<Keys>,
+    pub(crate) keeper: Arc<MemoryKeeper>,
+    pub(crate) board: Board,
+    pub(crate) changes: watch::Sender<u64>,
+}
+
+impl PublisherParts {
+    pub(crate) async fn new() -> Self {
+        let keys = log_keys(LOG, 0);
+        Self {
+            bus: witnessed_bus().await,
+            witnesses: SIGNERS.map(|number| TestWitness::new(number, keys.verifier())).into(),
+            keys: Arc::new(Keys { keys, signed: AtomicU64::new(0) }),
+            keeper: Arc::default(),
+            board: Board::new(None),
+            changes: watch::Sender::new(0),
+        }
+    }
+
+    pub(crate) fn publish(&self, settings: Settings) -> Publisher {
+        let witness = |witness: &TestWitness| -> Arc<dyn Witness> { Arc::new(witness.clone()) };
+        let mut worker = Worker::new(&self.bus);
+        worker.wake_on(self.changes.subscribe(), Wakeup::Signers);
+        let parts = CheckpointParts {
+            bus: self.bus.clone(),
+            board: self.board.clone(),
+            witnesses: self.witnesses.iter().map(witness).collect(),
+            signer: Arc::<Keys>::clone(&self.keys),
+            keeper: Arc::<MemoryKeeper>::clone(&self.keeper),
+            settings,
+        };
+        Publisher { checkpoints: Checkpoints::start(parts, &mut worker), worker }
+    }
+
+    /// Waits until the board shows a checkpoint like this.
+    pub(crate) async fn wait_until_shown(
+        &self,
+        matches: impl Fn(&CosignedCheckpoint) -> bool,
+    ) -> Arc<CosignedCheckpoint> {
+        let mut news = self.board.news();
+        let shown = news
+            .wait_for(|shown| shown.newest().is_some_and(|checkpoint| matches(checkpoint)))
+            .await;
+        Arc::clone(shown.unwrap().newest().unwrap())
+    }
+}
+
+/// Initializes a log. Each call uses the same genesis command, but at another time, so the logs' hashes differ.
+pub(crate) async fn witnessed_bus() -> Bus {
+    let bus = empty_bus().await;
+    let signers = SIGNERS.map(simulated_signer).into();
+    bus.run(genesis_command(charter_for(LOG, signers, policy_for(Vec::new(), [])))).await;
+    bus
+}
+
+/// Appends one entry and returns its position.
+pub(crate) async fn append(bus: &Bus) -> u64 {
+    bus.open_account(Network::ETHEREUM_DEV).await;
+    bus.log().head().position.get()
+}

@@ -1,0 +1,296 @@
+//! Jobs wait until enough witnesses have cosigned a checkpoint that covers their entry. Many
+//! tests make one of the three witnesses silent, slow or malicious, and the others must be enough.
+//!
+//! The second argument of `wait_until_covered` is how many witnesses any two checkpoints must have in
+//! common. Here 1 means that two of the three must cosign, and 2, for a key that two signers use
+//! together, that all three must.
+
+use super::publisher::{PublisherParts, append, on_demand};
+use super::witness::Mood;
+use std::time::Duration;
+use strongroom_commands::checkpoints::{Settings, Witness as _};
+use strongroom_eventlog::{Digest, TreeHead};
+use strongroom_store::tree_head;
+
+/// With a short time between rounds, so that callers soon get newer cosignatures.
+fn often() -> Settings {
+    Settings { every: Duration::from_millis(10), ..on_demand() }
+}
+
+#[tokio::test]
+async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
+    let parts = PublisherParts::new().await;
+    let publisher =
+        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    parts.witnesses[0].set_mood(Mood::Away);
+    let position = append(&parts.bus).await;
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    let shown = parts.board.newest().unwrap();
+    assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
+    parts.witnesses[1].set_mood(Mood::Away);
+    let next = append(&parts.bus).await;
+    let uncovered = publisher.wait_until_covered(next, 1).await.unwrap_err().to_string();
+    assert!(uncovered.contains("1 of 2 cosignatures"), "{uncovered}");
+    assert!(uncovered.contains("away"), "{uncovered}");
+    assert_eq!(parts.board.size(), position, "what counted before still does");
+    let health = publisher.health();
+    assert!(health.failed > 0 && health.trouble.is_some(), "{health:?}");
+    assert_eq!(health.silent.len(), 2);
+    // The publisher tries again by itself.
+    parts.witnesses[1].set_mood(Mood::Willing);
+    parts.changes.send_modify(|count| *count += 1);
+    parts.wait_until_shown(|shown| shown.head.size == next).await;
+    publisher.wait_until_covered(next, 1).await.unwrap();
+    while publisher.health().trouble.is_some() {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn a_key_with_threshold_two_needs_one_more_witness() {
+    let parts = PublisherParts::new().await;
+    let publisher =
+        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    parts.witnesses[0].set_mood(Mood::Away);
+    let position = append(&parts.bus).await;
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    let uncovered = publisher.wait_until_covered(position, 2).await.unwrap_err().to_string();
+    assert!(uncovered.contains("2 of 3 cosignatures"), "{uncovered}");
+    assert!(uncovered.contains("away"), "{uncovered}");
+    drop(publisher);
+    let publisher = parts.publish(often());
+    parts.witnesses[0].set_mood(Mood::Willing);
+    publisher.wait_until_covered(position, 2).await.unwrap();
+}
+
+/// It needs no new entry. An unused log has no rounds.
+#[tokio::test]
+async fn a_checkpoint_that_is_too_old_for_an_order_is_cosigned_again() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(often());
+    let set_back =
+        |seconds| parts.witnesses.iter().for_each(|witness| witness.set_clock_back(seconds));
+    set_back(3_000);
+    let position = append(&parts.bus).await;
+    let old = publisher.publish(position).await.unwrap();
+    let signed = parts.keys.signature_count();
+    set_back(0);
+    publisher.wait_until_covered(position, 2).await.unwrap();
+    let newest = parts.board.newest().unwrap();
+    assert_eq!((newest.head, parts.bus.log().head().position.get()), (old.head, position));
+    assert!(parts.keys.signature_count() > signed);
+    tokio::time::pause();
+    let idle = || tokio::time::sleep(Duration::from_mins(30));
+    // By then a running round has ended.
+    idle().await;
+    let signed = parts.keys.signature_count();
+    idle().await;
+    assert_eq!(parts.keys.signature_count(), signed);
+}
+
+#[tokio::test]
+async fn all_waiting_callers_share_a_round() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    for witness in &parts.witnesses {
+        witness.set_answering(false);
+    }
+    let mut waiting = Vec::new();
+    for _ in 0..50 {
+        let publisher = publisher.clone();
+        let position = append(&parts.bus).await;
+        waiting.push(tokio::spawn(async move { publisher.wait_until_covered(position, 1).await }));
+    }
+    for witness in &parts.witnesses {
+        witness.set_answering(true);
+    }
+    for wait_until_covered in waiting {
+        wait_until_covered.await.unwrap().unwrap();
+    }
+    // One round was running when they came, and they share the next.
+    assert!(parts.keys.signature_count() <= 3, "{} rounds", parts.keys.signature_count());
+}
+
+#[tokio::test]
+async fn a_checkpoint_is_made_after_a_time_or_a_number_of_entries() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(Settings { every: Duration::from_millis(20), ..on_demand() });
+    let position = append(&parts.bus).await;
+    parts.wait_until_shown(|shown| shown.head.size == position).await;
+    drop(publisher);
+    let every = Duration::from_millis(100) * 1000;
+    let _publisher = parts.publish(Settings { entries: 3, every, ..on_demand() });
+    for _ in 0..2 {
+        append(&parts.bus).await;
+    }
+    let third = append(&parts.bus).await;
+    tokio::time::pause();
+    parts.wait_until_shown(|shown| shown.head.size == third).await;
+}
+
+#[tokio::test]
+async fn a_witness_that_cosigned_another_size_gets_a_proof_from_there() {
+    let parts = PublisherParts::new().await;
+    let log = parts.bus.log();
+    let early = tree_head(log.as_ref(), 1).await.unwrap();
+    for witness in &parts.witnesses {
+        witness.has_cosigned(early);
+    }
+    let position = append(&parts.bus).await;
+    let publisher = parts.publish(on_demand());
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    let head = tree_head(log.as_ref(), position).await.unwrap();
+    parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
+    for witness in &parts.witnesses {
+        assert_eq!((witness.last(), witness.request_count()), (Some(head), 2));
+    }
+    // Now the server knows the size that the witness cosigned.
+    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    parts
+        .wait_until_shown(|shown| shown.head.size == position + 1 && shown.cosigners.len() == 3)
+        .await;
+    assert!(parts.witnesses.iter().all(|witness| witness.request_count() == 3));
+}
+
+#[tokio::test]
+async fn a_witness_that_is_ahead_of_the_log_raises_an_alarm() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    let further = TreeHead { size: 1000, root: Digest([9; 32]) };
+    parts.witnesses[2].has_cosigned(further);
+    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    let alarm = loop {
+        if let Some((_, alarm)) = publisher.worker.handle().alarms().pop_first() {
+            break alarm;
+        }
+        tokio::task::yield_now().await;
+    };
+    assert!(alarm.reason.contains("older copy"), "{alarm:?}");
+    let name = publisher.health().forks.pop_first().unwrap();
+    let shown = parts.board.newest().unwrap();
+    assert!(
+        shown.cosigners.iter().all(|cosigner| cosigner.name.as_str() != name),
+        "the others are enough"
+    );
+}
+
+/// This holds even if the other witnesses are enough.
+#[tokio::test]
+async fn a_silent_witness_is_reported_until_it_is_back() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(often());
+    parts.witnesses[0].set_mood(Mood::Away);
+    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    let item = format!("witness {}", parts.witnesses[0].name());
+    let reported = async |expected: bool| {
+        let worker = publisher.worker.handle();
+        while worker.waiting("checkpoints", &item).is_some() != expected {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::time::pause();
+    tokio::time::timeout(Duration::from_mins(5), reported(true)).await.unwrap();
+    // The log has no new entry that the witness could be asked about.
+    parts.witnesses[0].set_mood(Mood::Willing);
+    tokio::time::timeout(Duration::from_mins(5), reported(false)).await.unwrap();
+}
+
+/// Other outages raise an alarm only after ten minutes.
+#[tokio::test]
+async fn too_few_witnesses_soon_raise_an_alarm() {
+    let parts = PublisherParts::new().await;
+    let publisher =
+        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..often() });
+    parts.witnesses[0].set_mood(Mood::Away);
+    parts.witnesses[1].set_mood(Mood::Away);
+    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap_err();
+    let subject = ("checkpoints", "all withdrawals".to_owned());
+    let is_open = || publisher.worker.handle().alarms().contains_key(&subject);
+    assert!(!is_open());
+    let becomes = async |expected: bool| {
+        while is_open() != expected {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::time::pause();
+    tokio::time::timeout(Duration::from_mins(2), becomes(true)).await.unwrap();
+    parts.witnesses[0].set_mood(Mood::Willing);
+    tokio::time::timeout(Duration::from_mins(5), becomes(false)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_false_cosignature_does_not_count() {
+    let parts = PublisherParts::new().await;
+    let publisher =
+        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    parts.witnesses[0].set_mood(Mood::False);
+    parts.witnesses[1].set_mood(Mood::Away);
+    let position = append(&parts.bus).await;
+    publisher.wait_until_covered(position, 1).await.unwrap_err();
+    assert_eq!(parts.board.size(), 0);
+    parts.witnesses[1].set_mood(Mood::Willing);
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    let shown = parts.board.newest().unwrap();
+    assert_eq!(shown.cosigners.len(), 2, "the others' cosignatures still count");
+}
+
+#[tokio::test]
+async fn the_cosignature_of_a_slow_witness_is_added_later() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    parts.witnesses[0].set_answering(false);
+    let first = append(&parts.bus).await;
+    publisher.wait_until_covered(first, 1).await.unwrap();
+    assert_eq!(parts.board.newest().unwrap().cosigners.len(), 2);
+    parts.witnesses[0].set_answering(true);
+    let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
+    assert_eq!(shown.head.size, first);
+    // It isn't asked about the rounds that it missed, only about the newest.
+    parts.witnesses[0].set_answering(false);
+    let mut last = first;
+    for _ in 0..5 {
+        last = append(&parts.bus).await;
+        publisher.wait_until_covered(last, 1).await.unwrap();
+    }
+    let before = parts.witnesses[0].request_count();
+    parts.witnesses[0].set_answering(true);
+    parts.wait_until_shown(|shown| shown.head.size == last && shown.cosigners.len() == 3).await;
+    assert!(
+        parts.witnesses[0].request_count() <= before + 2,
+        "{}",
+        parts.witnesses[0].request_count()
+    );
+}
+
+#[tokio::test]
+async fn nobody_waits_for_an_entry_that_does_not_exist() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    let position = append(&parts.bus).await;
+    let reason = publisher.wait_until_covered(position + 1, 1).await.unwrap_err().reason;
+    assert_eq!(reason, format!("the log ends at {position}"));
+}
+
+#[tokio::test]
+async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
+    let parts = PublisherParts::new().await;
+    let publisher =
+        parts.publish(Settings { cover_timeout: Duration::from_secs(5), ..on_demand() });
+    parts.witnesses[0].set_mood(Mood::Chatty);
+    for slow in &parts.witnesses[1..] {
+        slow.set_answering(false);
+    }
+    let position = append(&parts.bus).await;
+    let waiting = publisher.clone();
+    let first = parts.witnesses[0].clone();
+    let covered = tokio::spawn(async move { waiting.wait_until_covered(position, 1).await });
+    while first.last().is_none_or(|last| last.size < position) {
+        tokio::task::yield_now().await;
+    }
+    for slow in &parts.witnesses[1..] {
+        slow.set_answering(true);
+    }
+    covered.await.unwrap().unwrap();
+    let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
+    assert_eq!(shown.text.matches('\u{2014}').count(), 2 + 3, "{}", shown.text);
+}

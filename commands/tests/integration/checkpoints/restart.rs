@@ -1,0 +1,131 @@
+//! The server saves its newest cosigned checkpoint on disk. When it starts again, `recall` compares the
+//! log with it, so that a restored older copy or another history isn't served. The server also saves
+//! some earlier checkpoints. They only prove how old entries are.
+
+use super::publisher::{PublisherParts, append, on_demand, witnessed_bus};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use strongroom_commands::checkpoints::{Board, KeptError, recall, recall_earlier};
+use strongroom_eventlog::{Note, NoteSignature};
+
+#[tokio::test]
+async fn a_checkpoint_is_saved_before_it_is_published() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    *parts.keeper.broken.lock().unwrap() = Some("the disk is full".to_owned());
+    let position = append(&parts.bus).await;
+    // Signers get it anyway, because they save what they cosigned.
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    assert_eq!(publisher.published(), None);
+    while publisher.health().trouble.is_none() {
+        tokio::task::yield_now().await;
+    }
+    assert!(publisher.health().trouble.unwrap().contains("the disk is full"));
+    *parts.keeper.broken.lock().unwrap() = None;
+    let shown = publisher.publish(position).await.unwrap();
+    assert!(shown.head.size >= position);
+    assert_eq!(publisher.health().trouble, None);
+    let kept = parts.keeper.kept().unwrap();
+    assert!(kept.contains(&format!("\n{}\n", shown.head.size)), "{kept}");
+}
+
+#[tokio::test]
+async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    let start = append(&parts.bus).await;
+    let end = append(&parts.bus).await;
+    let shown = publisher.publish(end).await.unwrap();
+    drop(publisher);
+    let kept = parts.keeper.kept().unwrap();
+    let recalled = recall(&parts.bus, &kept).await.unwrap().unwrap();
+    assert_eq!((recalled.head, &recalled.origin), (shown.head, &shown.origin));
+
+    // An older copy of the log, which has one entry less.
+    let older = witnessed_bus().await;
+    assert_eq!(append(&older).await, start);
+    let error = recall(&older, &kept).await.unwrap_err();
+    let KeptError::Older { end: ends, cosigned } = error else { panic!("{error}") };
+    assert_eq!((ends, cosigned), (start, end));
+    assert!(error.to_string().contains("strongroom-server ledger recover"), "{error}");
+
+    // A copy from before a resumption, of any length. Witnesses know the log by another name since.
+    let resumed = kept.replacen('\n', "/3\n", 1);
+    let error = recall(&parts.bus, &resumed).await.unwrap_err();
+    assert!(
+        matches!(error, KeptError::BeforeResumption { resumptions: 0, cosigned: 3 }),
+        "{error}"
+    );
+
+    // A log of the same length, with other entries.
+    append(&older).await;
+    let error = recall(&older, &kept).await.unwrap_err();
+    assert!(matches!(error, KeptError::Other(size) if size == end), "{error}");
+}
+
+#[tokio::test]
+async fn an_altered_saved_checkpoint_is_refused() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    publisher.publish(1).await.unwrap();
+    let kept = parts.keeper.kept().unwrap();
+    let size = parts.board.size();
+    let other = parts.board.size() + 1;
+    let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
+    for bad in [larger, String::new(), "text\n".to_owned()] {
+        let error = recall(&parts.bus, &bad).await.unwrap_err();
+        assert!(matches!(error, KeptError::Damaged(_)), "{bad}: {error}");
+    }
+}
+
+/// A quorum may have named other witnesses since. The server must start nevertheless.
+/// The checkpoint isn't shown.
+#[tokio::test]
+async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    publisher.publish(1).await.unwrap();
+    let note: Note = parts.keeper.kept().unwrap().parse().unwrap();
+    // Both signatures of the log, and only one cosignature.
+    let fewer = note.signatures().iter().take(3).map(NoteSignature::to_string);
+    let short = format!("{}\n{}", note.text(), fewer.collect::<String>());
+    assert_eq!(recall(&parts.bus, &short).await.unwrap(), None);
+    let error = recall(&witnessed_bus().await, &short).await.unwrap_err();
+    assert!(matches!(error, KeptError::Other(_)), "{error}");
+}
+
+/// Otherwise the waiting time of a payment would begin again at an offline signer's next visit.
+#[tokio::test]
+async fn a_restarted_server_can_still_prove_how_old_entries_are() {
+    let parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    publisher.publish(1).await.unwrap();
+    while parts.keeper.earlier.lock().unwrap().is_empty() {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    drop(publisher);
+    let saved = parts.keeper.earlier.lock().unwrap().clone();
+    let earlier = recall_earlier(&parts.bus, &saved);
+    assert_eq!(earlier.len(), 1);
+    let at = earlier[0].cosigners[0].at;
+    assert_eq!(earlier[0].since, UNIX_EPOCH + Duration::from_secs(at));
+    assert!(recall_earlier(&witnessed_bus().await, &["text".to_owned()]).is_empty());
+}
+
+#[tokio::test]
+async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
+    let mut parts = PublisherParts::new().await;
+    let publisher = parts.publish(on_demand());
+    publisher.publish(1).await.unwrap();
+    drop(publisher);
+    let kept = recall(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
+    parts.board = Board::new(kept.map(Arc::new));
+    let publisher = parts.publish(on_demand());
+    let signed = parts.keys.signature_count();
+    publisher.wait_until_covered(1, 1).await.unwrap();
+    assert!(publisher.published().is_some());
+    assert_eq!(parts.keys.signature_count(), signed, "it is covered already");
+    let position = append(&parts.bus).await;
+    publisher.wait_until_covered(position, 1).await.unwrap();
+    assert_eq!(parts.board.size(), position);
+}

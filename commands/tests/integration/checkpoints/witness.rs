@@ -1,0 +1,136 @@
+//! A witness in the test's process, with real keys and adjustable behaviour.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use strongroom_commands::checkpoints::{Answer, Submission, Witness};
+use strongroom_domain_testkit::{
+    checkpoints::signer_witness,
+    names::{LOG, clock},
+};
+use strongroom_eventlog::{
+    AddCheckpoint, LogVerifier, Timestamp, TreeHead, WitnessKey, WitnessRefusal, witness,
+};
+use strongroom_store::BoxFuture;
+use tokio::sync::watch;
+
+/// How the witness answers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Mood {
+    Willing,
+    Away,
+    /// Signs with another key than the charter names.
+    False,
+    /// Signs as many times as an answer has room for.
+    Chatty,
+}
+
+/// Clones share one witness.
+#[derive(Clone)]
+pub(crate) struct TestWitness(Arc<Inner>);
+
+struct Inner {
+    name: String,
+    key: WitnessKey,
+    /// A key that the charter doesn't name.
+    false_key: WitnessKey,
+    log: LogVerifier,
+    /// What it cosigned last.
+    last: Mutex<Option<TreeHead>>,
+    mood: watch::Sender<Mood>,
+    /// Answers wait until this is true.
+    is_answering: watch::Sender<bool>,
+    request_count: AtomicU64,
+    /// How far its clock is behind, in seconds.
+    behind: AtomicU64,
+}
+
+impl TestWitness {
+    /// The witness of simulated signer `number`.
+    pub(crate) fn new(number: u8, log: LogVerifier) -> Self {
+        let key = signer_witness(LOG, number);
+        let name = key.verifier().name().clone();
+        Self(Arc::new(Inner {
+            name: name.to_string(),
+            key,
+            false_key: WitnessKey::ed25519(name, &[number; 32]).unwrap(),
+            log,
+            last: Mutex::new(None),
+            mood: watch::Sender::new(Mood::Willing),
+            is_answering: watch::Sender::new(true),
+            request_count: AtomicU64::new(0),
+            behind: AtomicU64::new(0),
+        }))
+    }
+
+    pub(crate) fn set_mood(&self, mood: Mood) {
+        self.0.mood.send_replace(mood);
+    }
+
+    /// Lets the witness answer, or makes it wait.
+    pub(crate) fn set_answering(&self, is_answering: bool) {
+        self.0.is_answering.send_replace(is_answering);
+    }
+
+    /// Sets its clock back by this many seconds, or right again with 0.
+    pub(crate) fn set_clock_back(&self, seconds: u64) {
+        self.0.behind.store(seconds, Ordering::SeqCst);
+    }
+
+    /// As if the witness had cosigned this before, perhaps for another server.
+    pub(crate) fn has_cosigned(&self, head: TreeHead) {
+        *self.0.last.lock().unwrap() = Some(head);
+    }
+
+    pub(crate) fn last(&self) -> Option<TreeHead> {
+        *self.0.last.lock().unwrap()
+    }
+
+    pub(crate) fn request_count(&self) -> u64 {
+        self.0.request_count.load(Ordering::SeqCst)
+    }
+
+    fn judge(&self, submission: &Submission) -> Answer {
+        let mood = *self.0.mood.borrow();
+        if mood == Mood::Away {
+            return Answer::Unavailable("away".to_owned());
+        }
+        let request = AddCheckpoint {
+            old: submission.old,
+            proof: submission.proof.clone(),
+            checkpoint: submission.checkpoint.parse().unwrap(),
+        };
+        let mut last = self.0.last.lock().unwrap();
+        match witness::accept(*last, &self.0.log, &request) {
+            Ok(accepted) => {
+                assert_eq!(accepted.head().size, submission.size);
+                *last = Some(accepted.head());
+                let key = if mood == Mood::False { &self.0.false_key } else { &self.0.key };
+                let lines = if mood == Mood::Chatty { 64 } else { 1 };
+                let behind = self.0.behind.load(Ordering::SeqCst) * 1_000_000;
+                let now = Timestamp::from_micros(clock().micros() - behind);
+                let line = |second: u64| {
+                    let at = now.plus_seconds(second);
+                    key.cosign(&accepted, at).unwrap().to_string()
+                };
+                Answer::Cosigned((0..lines).map(line).collect())
+            }
+            Err(WitnessRefusal::Conflict { size }) => Answer::Conflict { size },
+            Err(refusal @ WitnessRefusal::Inconsistent(_)) => Answer::Fork(refusal.to_string()),
+            Err(refusal) => Answer::Refused(refusal.to_string()),
+        }
+    }
+}
+
+impl Witness for TestWitness {
+    fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer> {
+        Box::pin(async move {
+            self.0.request_count.fetch_add(1, Ordering::SeqCst);
+            self.0.is_answering.subscribe().wait_for(|is_answering| *is_answering).await.unwrap();
+            self.judge(submission)
+        })
+    }
+}

@@ -1,0 +1,32 @@
+//! The server raises an alarm before a sanctions list is too old to pay. In this test nobody has ever read the list
+//! that the policy needs.
+
+use strongroom_commands::clearances::{Checked, Clearances};
+use strongroom_commands::worker::{Job as _, Next};
+use strongroom_commands_testkit::{BusExt as _, initialized_bus};
+use strongroom_domain::{
+    charter::Role,
+    policy::{ComplianceRules, KeepYears, ListRules},
+};
+use strongroom_domain_testkit::names::label;
+
+#[tokio::test]
+async fn an_alarm_comes_before_a_sanctions_list_is_too_old_to_pay() {
+    let bus = initialized_bus().await;
+    let job = Clearances(bus.clone());
+    assert_eq!(job.step(&Checked::Lists, &mut ()).await, Ok(Next::Done), "the policy needs none");
+    bus.change_policy(|policy| {
+        let lists = ListRules { need: [label("own")].into(), max_age_s: 86_400, names_at: 92 };
+        policy.compliance = Some(ComplianceRules {
+            lists,
+            keep_years: KeepYears::EU,
+            services: [].into(),
+            clients: None,
+            travel_rule: None,
+            sample: None,
+        });
+    })
+    .await;
+    let Ok(Next::Wait(wait)) = job.step(&Checked::Lists, &mut ()).await else { unreachable!() };
+    assert_eq!(wait.alarm.unwrap().role, Role::Compliance);
+}

@@ -1,0 +1,64 @@
+//! `deadline` returns when the server must end a proposal, and with which command. A proposal about a transfer ends
+//! with its time, or at once if an approval doesn't count any more.
+
+use strongroom_commands::deadlines::deadline;
+use strongroom_commands_testkit::{BusExt as _, initialized_bus};
+use strongroom_domain::{
+    Command, Network, approval_key::ApprovalKey, charter::PeopleChange, proposal::Subject,
+};
+use strongroom_domain_testkit::names::{ANN, MAKER, clock, key_of, public};
+use uuid::Uuid;
+
+const ETH: Network = Network::ETHEREUM_DEV;
+
+#[tokio::test]
+async fn open_and_approved_transfers_have_a_deadline() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(ETH, &[1_000]).await;
+    let open = wallet.intent(10, 5);
+    let approved = wallet.intent(20, 5);
+    let soon = clock().plus_seconds(60);
+    let first = bus.request_withdrawal(open.clone(), soon).await;
+    let second = bus.request_withdrawal(approved.clone(), soon.plus_seconds(60)).await;
+    bus.approve(second).await;
+    for (proposal, at) in [(first, soon), (second, soon.plus_seconds(60))] {
+        let expires = bus.read(|state| deadline(state, proposal));
+        assert_eq!(expires, Some((at, Command::ExpireProposal { proposal })));
+    }
+}
+
+#[tokio::test]
+async fn a_transfer_ends_at_once_when_an_approval_no_longer_counts() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(ETH, &[1_000]).await;
+    let intent = wallet.intent(10, 5);
+    let transfer = intent.transfer;
+    let later = clock().plus_seconds(600);
+    let proposal = bus.request_withdrawal(intent, later).await;
+    bus.approve(proposal).await;
+    let person = ANN;
+    let old = public(&key_of(person.0));
+    let new = ApprovalKey::Ed25519 { key: public(&key_of(Uuid::now_v7())) };
+    let added = PeopleChange::AddKey { person, key: new };
+    for change in [added, PeopleChange::RemoveKey { person, key: old }] {
+        bus.propose_and_approve(Subject::People(change)).await;
+    }
+    let (ends, now) = bus.read(|state| (deadline(state, proposal), state.time));
+    let expire = Command::ExpireProposal { proposal };
+    assert_eq!(ends, Some((now, expire.clone())));
+    bus.run(expire).await;
+    assert_eq!(bus.state_of(transfer), "expired");
+}
+
+#[tokio::test]
+async fn a_closed_proposal_has_no_deadline() {
+    let bus = initialized_bus().await;
+    let wallet = bus.funded_wallet(ETH, &[1_000]).await;
+    let intent = wallet.intent(10, 5);
+    let transfer = intent.transfer;
+    let later = clock().plus_seconds(600);
+    let proposal = bus.request_withdrawal(intent, later).await;
+    bus.run(Command::CancelProposal { proposal, person: MAKER }).await;
+    assert_eq!(bus.state_of(transfer), "cancelled");
+    assert_eq!(bus.read(|state| deadline(state, proposal)), None);
+}

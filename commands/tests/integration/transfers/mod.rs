@@ -1,0 +1,9 @@
+//! Transfers without signers: planning, reservations, restarts, expiry, and what follows when signers fail. The
+//! end-to-end tests have real signers.
+
+mod clearances;
+mod expiry;
+mod planning;
+mod restart;
+mod shortfalls;
+mod signing_failed;

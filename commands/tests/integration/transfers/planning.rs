@@ -1,0 +1,347 @@
+//! A chain family's `plan` builds the transaction for an approved transfer, and returns the funds that it spends. Its
+//! fee follows the market, but never exceeds the transfer's cap. A plan reserves nothing: if two want the same funds,
+//! the log accepts only the first.
+
+use serde::Serialize;
+use strongroom_chains::{
+    Context, Estimate, Payer, Payment, PlanError, Planned, Quote, bitcoin, ethereum, key_address,
+    planner,
+};
+use strongroom_commands::{Bus, CommandError};
+use strongroom_commands_testkit::{BusExt as _, TestWallet, initialized_bus, participants};
+use strongroom_domain::key::Protocol;
+use strongroom_domain::transfer::{AttemptAuthorised, TransferRequest};
+use strongroom_domain::wallet::{DerivedAddress, Tier};
+use strongroom_domain::{
+    AddressPath, Amount, Command, Intent, KeyId, Network, Rule, Spends, State,
+};
+use strongroom_domain_testkit::names::MAKER;
+
+const LTC: Network = Network::LITECOIN_REGTEST;
+const ETH: Network = Network::ETHEREUM_DEV;
+const GWEI: u128 = 1_000_000_000;
+
+fn rate(per_kvb: u64) -> bitcoin::Quote {
+    bitcoin::Quote { per_kvb, floor_per_kvb: 1_000 }
+}
+
+fn gas(next_base_fee: u128, priority_fee: u128) -> ethereum::Quote {
+    ethereum::Quote { next_base_fee, priority_fee, gas: ethereum::MIN_GAS, other_costs: 0 }
+}
+
+/// The destination has no code.
+const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
+
+/// The input for planning an approved payment.
+fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
+    let request = TransferRequest {
+        intent: intent.clone(),
+        maker: Some(MAKER),
+        proposal: None,
+        at: None,
+        client: None,
+        cleared_until: None,
+        priced: None,
+        delay_s: 0,
+        approved_at: None,
+        approved_fee_cap: intent.fee_cap,
+        internal: None,
+        batch_role: strongroom_domain::transfer::BatchRole::Alone,
+    };
+    (bus.read(|state| Payer::of(state, &request)).unwrap(), request)
+}
+
+type Plan = (Planned, Spends);
+
+fn plan(bus: &Bus, intent: &Intent, fees: impl Serialize) -> Result<Plan, PlanError> {
+    let (payer, request) = approved(bus, intent);
+    planner(intent.network()).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&fees))
+}
+
+/// Checks that the planned transaction pays exactly what the intent says, and returns its fee.
+fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> Amount {
+    let (planned, _) = plan;
+    let (mut holding, key) = bus.read(|state| {
+        let context = Context::of(state, wallet.id).unwrap();
+        (context.holding.clone(), context.key.clone())
+    });
+    let family = planner(wallet.network).unwrap();
+    if let Some(path) = family.change_path() {
+        // The job derives the change address before it plans.
+        let address = key_address(&key, wallet.network, path).unwrap();
+        holding.addresses.insert(address, DerivedAddress { path, account: None });
+    }
+    let tokens = bus.read(State::tokens);
+    let holding = &holding;
+    let key = &key;
+    let tokens = &tokens;
+    let from = AddressPath::OWN;
+    let context = Context { holding, key, tokens, from, transfer: None, intent: Some(intent) };
+    let does = family.decode(&context, &planned.unsigned).unwrap();
+    let amount = intent.amount_after_fee(planned.fee).unwrap();
+    let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };
+    assert_eq!((does.payments, does.cost), (vec![wanted], planned.fee));
+    planned.fee
+}
+
+fn authorise(intent: &Intent, plan: Plan, key: KeyId, protocol: Protocol) -> Command {
+    let signers = participants(protocol);
+    let (Planned { unsigned, fee }, spends) = plan;
+    let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
+    Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends }
+}
+
+fn key_of(bus: &Bus, wallet: &TestWallet) -> KeyId {
+    bus.read(|state| state.wallets[&wallet.id].holding().unwrap().key)
+}
+
+#[tokio::test]
+async fn a_plan_does_what_the_intent_says() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000, 2_000_000]).await;
+    let intent = ltc.intent(1_500_000, 100_000);
+    let planned = plan(&bus, &intent, rate(10_000)).unwrap();
+    assert!(checked_fee(&bus, &ltc, &intent, &planned) > Amount::ZERO);
+
+    let bch = bus.funded_wallet(Network::BITCOIN_CASH_REGTEST, &[2_000_000]).await;
+    let intent = bch.intent(1_500_000, 100_000);
+    let planned = plan(&bus, &intent, rate(2_000)).unwrap();
+    assert!(checked_fee(&bus, &bch, &intent, &planned) > Amount::ZERO);
+
+    let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
+    let intent = eth.intent(GWEI, 1_000_000 * GWEI);
+    let planned = plan(&bus, &intent, gas(GWEI, GWEI)).unwrap();
+    assert_eq!(planned.1, Spends::AccountNonce(0));
+    // Twice the base fee and the priority fee, for the gas of a plain payment.
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(21_000 * 3 * GWEI));
+}
+
+#[tokio::test]
+async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000, 2_000_000]).await;
+    let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
+    let all_ltc = 3_000_000;
+    let all_eth = GWEI * GWEI;
+    let everything = |wallet: &TestWallet, amount, fee_cap| {
+        let intent = wallet.intent(amount, fee_cap);
+        (Intent { includes_fee: true, ..intent.clone() }, intent)
+    };
+    let (included, added) = everything(&ltc, all_ltc, 100_000);
+    let planned = plan(&bus, &included, rate(10_000)).unwrap();
+    assert!(checked_fee(&bus, &ltc, &included, &planned) > Amount::ZERO);
+    let error = plan(&bus, &added, rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
+
+    let (included, added) = everything(&eth, all_eth, 1_000_000 * GWEI);
+    let planned = plan(&bus, &included, gas(GWEI, GWEI)).unwrap();
+    assert_eq!(checked_fee(&bus, &eth, &included, &planned), Amount::new(21_000 * 3 * GWEI));
+    let error = plan(&bus, &added, gas(GWEI, GWEI)).unwrap_err();
+    assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
+}
+
+/// Custodians would have to visit the signers again before these could sign a higher fee.
+#[tokio::test]
+async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[3_000_000]).await;
+    let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
+    let fee = |wallet: &TestWallet, fee_cap: u128, quote: &Quote, tier: Tier| {
+        let (payer, request) = approved(&bus, &wallet.intent(1_500_000, fee_cap));
+        let payer = Payer { tier, ..payer };
+        let planned = planner(wallet.network).unwrap().plan(&payer, &request, &PLAIN, quote);
+        planned.unwrap().0.fee.units()
+    };
+    let market = Quote::new(&rate(10_000));
+    let hot = fee(&ltc, 100_000, &market, Tier::Hot);
+    assert_eq!(fee(&ltc, 100_000, &market, Tier::Cold), 3 * hot);
+    assert!(fee(&ltc, 2 * hot, &market, Tier::Cold) <= 2 * hot);
+    let market = Quote::new(&gas(GWEI, GWEI));
+    let cap = 21_000 * 40 * GWEI;
+    assert_eq!(fee(&eth, cap, &market, Tier::Hot), 21_000 * 3 * GWEI);
+    assert_eq!(fee(&eth, cap, &market, Tier::Cold), cap);
+}
+
+/// The quarter is added to what it needs now.
+#[tokio::test]
+async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
+    let intent = eth.intent(GWEI, 40_000 * 3 * GWEI);
+    let (payer, request) = approved(&bus, &intent);
+    let quote = Quote::new(&gas(2 * GWEI, GWEI));
+    let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
+    let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.fee_cap);
+    let error = plan(Estimate::Succeeds { gas: 56_000 }).unwrap_err();
+    assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+    let error = plan(Estimate::Fails { reason: "not now".to_owned() }).unwrap_err();
+    assert_eq!(error, PlanError::WouldFail("not now".to_owned()));
+}
+
+/// On Arbitrum, gas also pays for publishing the transaction.
+#[tokio::test]
+async fn a_plain_payment_gets_the_gas_that_its_network_takes() {
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
+    let intent = eth.intent(GWEI, 1_000_000 * GWEI);
+    let fees = ethereum::Quote { gas: 100_000, ..gas(GWEI, GWEI) };
+    let planned = plan(&bus, &intent, fees).unwrap();
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(125_000 * 3 * GWEI));
+}
+
+#[tokio::test]
+async fn a_fee_is_lowered_to_the_cap_unless_nodes_would_not_relay_it() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[10_000_000]).await;
+    let cap = 10_000;
+    let intent = ltc.intent(1_000_000, cap);
+    let planned = plan(&bus, &intent, rate(1_000_000)).unwrap();
+    let fee = checked_fee(&bus, &ltc, &intent, &planned);
+    assert!(fee <= Amount::new(cap) && fee > Amount::new(cap / 2), "{fee}");
+
+    let intent = ltc.intent(1_000_000, 50);
+    let error = plan(&bus, &intent, rate(1_000_000)).unwrap_err();
+    assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn gas_is_lowered_to_the_cap_unless_that_is_below_the_base_fee() {
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
+    let cap = 21_000 * 5 * GWEI;
+    let intent = eth.intent(GWEI, cap);
+    let planned = plan(&bus, &intent, gas(4 * GWEI, 9 * GWEI)).unwrap();
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(cap));
+    for fees in [gas(6 * GWEI, GWEI), gas(u128::MAX, u128::MAX)] {
+        let error = plan(&bus, &intent, fees).unwrap_err();
+        assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_plan_waits_for_reserved_utxos_but_not_for_missing_funds() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000, 2_000_000]).await;
+    let first = bus.withdraw(&ltc, 1_900_000, 10_000).await;
+    let intent = ltc.intent(1_900_000, 10_000);
+    let first = Intent { transfer: first, ..intent.clone() };
+    let planned = plan(&bus, &first, rate(10_000)).unwrap();
+    let key = key_of(&bus, &ltc);
+    let frost = Protocol::FrostSecp256k1Tr;
+    bus.run(authorise(&first, planned, key, frost)).await;
+
+    let error = plan(&bus, &intent, rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+    let more = ltc.intent(3_000_000, 10_000);
+    let error = plan(&bus, &more, rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
+    let dust = ltc.intent(10, 10_000);
+    let error = plan(&bus, &dust, rate(10_000)).unwrap_err();
+    assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_payment_that_needs_too_many_utxos_says_so() {
+    let bus = initialized_bus().await;
+    // An HSM signs 100 inputs at most.
+    let bch = bus.funded_wallet(Network::BITCOIN_CASH_REGTEST, &[100_000; 110]).await;
+    let intent = bch.intent(10_500_000, 100_000);
+    let error = plan(&bus, &intent, rate(1_000)).unwrap_err();
+    assert!(matches!(error, PlanError::TooLarge(_)), "{error:?}");
+}
+
+/// If the server has reported a cancellation falsely, this payment is then invalid, and nobody is paid twice.
+/// If necessary, the plan waits for what the cancellations return.
+#[tokio::test]
+async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[1_000_000, 2_000_000]).await;
+    let intent = ltc.intent(900_000, 100_000);
+    let (payer, request) = approved(&bus, &intent);
+    let with = |id: &str| {
+        let payer = Payer { spend_next: [id.to_owned()].into(), ..payer.clone() };
+        planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
+    };
+    for outpoint in payer.funds.coins().unwrap().free.keys() {
+        let Spends::Utxos(spent) = with(&outpoint.txid).unwrap().1 else { panic!() };
+        assert!(spent.contains(outpoint), "{spent:?}");
+    }
+    let error = with(&"00".repeat(32)).unwrap_err();
+    assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_plan_waits_for_a_held_balance_but_not_for_missing_funds() {
+    let poor = initialized_bus().await;
+    let wallet = poor.funded_wallet(ETH, &[50 * GWEI * GWEI]).await;
+    let (payer, request) = approved(&poor, &wallet.intent(60 * GWEI * GWEI, GWEI * GWEI));
+    let too_poor = Estimate::Fails { reason: "insufficient funds".to_owned() };
+    let quote = Quote::new(&gas(GWEI, GWEI));
+    let error = planner(ETH).unwrap().plan(&payer, &request, &too_poor, &quote).unwrap_err();
+    assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
+    // Funds at clients' addresses are moved to the wallet's own later.
+    let total = [(wallet.network.native_asset(), Amount::new(61 * GWEI * GWEI))].into();
+    let later = Payer { total, ..payer };
+    let error = planner(ETH).unwrap().plan(&later, &request, &too_poor, &quote).unwrap_err();
+    assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[100 * GWEI * GWEI]).await;
+    let intent = eth.intent(60 * GWEI * GWEI, GWEI * GWEI);
+
+    // Another transfer holds half of it.
+    let held = bus.withdraw(&eth, 49 * GWEI * GWEI, GWEI * GWEI).await;
+    let held = Intent { transfer: held, ..eth.intent(49 * GWEI * GWEI, GWEI * GWEI) };
+    let planned = plan(&bus, &held, gas(GWEI, GWEI)).unwrap();
+    let hsm = Protocol::Pkcs11Secp256k1;
+    bus.run(authorise(&held, planned, key_of(&bus, &eth), hsm)).await;
+    let error = plan(&bus, &intent, gas(GWEI, GWEI)).unwrap_err();
+    assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn the_ledger_accepts_one_of_two_plans_for_the_same_utxo() {
+    let bus = initialized_bus().await;
+    let ltc = bus.funded_wallet(LTC, &[5_000_000]).await;
+    let intent = ltc.intent(1_000_000, 10_000);
+    let frost = Protocol::FrostSecp256k1Tr;
+    let key = key_of(&bus, &ltc);
+    let first_id = bus.withdraw(&ltc, 1_000_000, 10_000).await;
+    let second_id = bus.withdraw(&ltc, 1_000_000, 10_000).await;
+    let first_intent = Intent { transfer: first_id, ..intent.clone() };
+    let second_intent = Intent { transfer: second_id, ..intent };
+    let first_plan = plan(&bus, &first_intent, rate(10_000)).unwrap();
+    let second_plan = plan(&bus, &second_intent, rate(10_000)).unwrap();
+    assert_eq!(first_plan.1, second_plan.1);
+    let again = authorise(&first_intent, first_plan.clone(), key, frost);
+    bus.run(authorise(&first_intent, first_plan, key, frost)).await;
+    // The job may repeat its step.
+    assert!(bus.run(again).await.events.is_empty());
+    let refused = bus.try_run(authorise(&second_intent, second_plan, key, frost)).await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.rule, Rule::WalletReserved);
+}
+
+#[tokio::test]
+async fn only_one_of_two_plans_for_an_account_nonce_is_accepted() {
+    let bus = initialized_bus().await;
+    let eth = bus.funded_wallet(ETH, &[100 * GWEI * GWEI]).await;
+    let intent = eth.intent(GWEI, GWEI * GWEI);
+    let hsm = Protocol::Pkcs11Secp256k1;
+    let key = key_of(&bus, &eth);
+    let first_id = bus.withdraw(&eth, GWEI, GWEI * GWEI).await;
+    let second_id = bus.withdraw(&eth, GWEI, GWEI * GWEI).await;
+    let first_intent = Intent { transfer: first_id, ..intent.clone() };
+    let second_intent = Intent { transfer: second_id, ..intent };
+    let cheap = gas(GWEI, GWEI);
+    let first_plan = plan(&bus, &first_intent, cheap).unwrap();
+    let second_plan = plan(&bus, &second_intent, cheap).unwrap();
+    bus.run(authorise(&first_intent, first_plan, key, hsm)).await;
+    let refused = bus.try_run(authorise(&second_intent, second_plan, key, hsm)).await;
+    let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
+    assert_eq!(refusal.rule, Rule::WalletReserved);
+    let again = plan(&bus, &second_intent, cheap).unwrap();
+    assert_eq!(again.1, Spends::AccountNonce(1));
+    bus.run(authorise(&second_intent, again, key, hsm)).await;
+}

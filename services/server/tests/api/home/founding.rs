@@ -1,0 +1,236 @@
+//! Founds the test institution in an empty folder, by the command line.
+
+use std::{
+    fmt::Write as _,
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::Result;
+use clap::Parser as _;
+use serde_json::{Value, json};
+use strongroom_api::access::{Bounds, Grant, Tokens, role_of};
+use strongroom_cli::{CliArguments, Say};
+use strongroom_commands_testkit::generator;
+use strongroom_domain::{
+    AccountId, Address, KeyId, Network, PersonId, WalletId, charter::CharterText,
+};
+use strongroom_domain_testkit::{genesis, names};
+use strongroom_secrets::{Sealer, read_secret};
+use strongroom_server::ServerArguments;
+use strongroom_server::data_directory::DataDirectory;
+use strongroom_service::{clock, state::ServerState};
+use strongroom_store::{LogLocation, Options};
+use tempfile::TempDir;
+
+use super::{ledger, witnesses};
+
+/// Each user's name, ID and roles. The IDs are the testkit's, so that its steps work on this log: Ian initiates them, and
+/// Bob and Cyd approve.
+pub(crate) const PEOPLE: [(&str, PersonId, &[&str]); 6] = [
+    ("ada", names::CAT, &["approver"]),
+    ("bob", names::ANN, &["approver"]),
+    ("cyd", names::BEN, &["approver", "initiator"]),
+    ("ian", names::MAKER, &["initiator"]),
+    ("eve", names::AUDITOR, &["auditor"]),
+    ("kim", names::ADA, &["administrator"]),
+];
+
+pub(crate) struct Template {
+    pub(crate) folder: TempDir,
+    /// Decrypts the data directory and its copies, so that no server has to derive the key again.
+    pub(crate) sealer: Arc<Sealer>,
+    /// What `charter found` printed.
+    pub(crate) genesis: String,
+    /// A FROST key with the Litecoin wallet `wallet`.
+    pub(crate) wallet: WalletId,
+    /// An account in LTC with [`ledger::FUNDS`].
+    pub(crate) account: AccountId,
+    /// A FROST key without a wallet.
+    pub(crate) free_key: KeyId,
+    /// A key in an HSM, without a wallet.
+    pub(crate) hsm_key: KeyId,
+    /// On the allowlist.
+    pub(crate) allowed: Address,
+    /// A valid address that isn't on the allowlist.
+    pub(crate) stranger: Address,
+}
+
+/// Runs `strongroom`, and parses what it prints as JSON.
+pub(crate) fn cli(arguments: &[&str]) -> Result<Value> {
+    let arguments = CliArguments::try_parse_from(["strongroom"].iter().chain(arguments)).unwrap();
+    output(|say| arguments.run(say))
+}
+
+/// The same for `strongroom-server`.
+pub(crate) fn admin(arguments: &[&str]) -> Result<Value> {
+    let arguments = ["strongroom-server"].iter().chain(arguments);
+    let arguments = ServerArguments::try_parse_from(arguments).unwrap();
+    output(|say| arguments.run(say))
+}
+
+fn output(command: impl FnOnce(&mut Say<'_>) -> Result<()> + Send) -> Result<Value> {
+    let mut out = Vec::new();
+    // Some commands create a runtime, and tests have one already, so this needs a thread of its
+    // own.
+    let run = || command(&mut Say::to(&mut out));
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())?;
+    let text = String::from_utf8(out).unwrap();
+    Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
+}
+
+/// A file that only its owner may read.
+pub(crate) fn write_private(path: &Path, text: &str) {
+    fs::write(path, text).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+}
+
+pub(crate) fn person(name: &str) -> PersonId {
+    PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap().1
+}
+
+/// The approval keys of Bob and Cyd. The command line created Ada's.
+pub(crate) fn approval_key(name: &str) -> ed25519_dalek::SigningKey {
+    names::key_of(person(name).0)
+}
+
+/// The address of a key that nobody here has.
+fn address(number: u8) -> Address {
+    let group = strongroom_chains::frost::GroupKey::from_bytes(&generator()).unwrap();
+    let path = strongroom_chains::frost::KeyPath { change: 7, index: number.into() };
+    let child = group.child(path).unwrap().to_bytes();
+    strongroom_chains::address_of(Network::LITECOIN_REGTEST, &child).unwrap()
+}
+
+impl Template {
+    /// Slow, because it derives four keys from passphrases: for the data directory, twice, for Ada's key and for
+    /// Ada's signature.
+    pub(crate) fn found() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+        let allowed = address(1);
+        let stranger = address(2);
+        write_private(Path::new(&path("passphrase")), "the server's passphrase\n");
+        write_private(Path::new(&path("ada.passphrase")), "ada's passphrase\n");
+        let passphrase = read_secret(Path::new(&path("passphrase"))).unwrap();
+        DataDirectory::create(Path::new(&path("data")), &passphrase).unwrap();
+        let ada = (path("ada.key"), path("ada.passphrase"));
+        cli(&["key", "new", "--out", &ada.0, "--passphrase-file", &ada.1]).unwrap();
+        for number in 0..2 {
+            fs::write(path(&format!("signer-{number}.json")), enrolment(number)).unwrap();
+        }
+        fs::write(path("charter.toml"), specification(&allowed)).unwrap();
+        let config = path("founding.toml");
+        fs::write(&config, "data = \"data\"\npassphrase_file = \"passphrase\"\n").unwrap();
+        let data = path("data");
+        let draft = path("draft.json");
+        admin(&["charter", "draft", "--config", &config, "--out", &draft]).unwrap();
+        let out = path("ada.signature");
+        let ada_config = key_config(folder.path(), "ada");
+        cli(&["charter", "sign", &draft, "--yes", "--config", &ada_config, "--out", &out]).unwrap();
+        let signatures = ["bob", "cyd"].map(|name| sign(Path::new(&draft), name));
+        let [bob, cyd] = signatures.map(|path| path.to_str().unwrap().to_owned());
+        let command =
+            ["charter", "found", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
+        let founded = admin(&command).unwrap();
+        let stock = ledger::with_bus(Path::new(&data), ledger::stock);
+        let sealer = Arc::new(Sealer::open(Path::new(&data), &passphrase).unwrap());
+        issue_tokens(folder.path(), &sealer);
+        Self {
+            sealer,
+            genesis: founded["genesis"].as_str().unwrap().to_owned(),
+            wallet: stock.wallet,
+            account: stock.account,
+            free_key: stock.free_key,
+            hsm_key: stock.hsm_key,
+            folder,
+            allowed,
+            stranger,
+        }
+    }
+}
+
+/// Writes a configuration with which this person signs with Ada's key. Returns its path.
+pub(crate) fn key_config(folder: &Path, name: &str) -> String {
+    let path = folder.join(format!("{name}-signs.toml"));
+    let key = "key_file = \"ada.key\"\npassphrase_file = \"ada.passphrase\"";
+    fs::write(&path, format!("person = \"{}\"\n{key}\n", person(name))).unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+/// Gives everybody a token for all their roles. The command line would derive the key each time.
+fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let log = LogLocation::Sqlite(folder.join("data/log.db"));
+        let file = folder.join("data/state.db");
+        let state = ServerState::open(&log, &Options::default(), &file, Arc::clone(sealer)).await;
+        let state = state.unwrap();
+        for (name, _, roles) in PEOPLE {
+            let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();
+            let grant = Grant { person: person(name), roles, bounds: Bounds::default() };
+            let (text, _) = Tokens(state.clone()).issue(grant, clock::now()).await.unwrap();
+            write_private(&folder.join(format!("{name}.token")), text.expose());
+        }
+    });
+}
+
+/// A signer's `enrolment.json`.
+fn enrolment(number: u8) -> String {
+    let signer = genesis::simulated_signer(number + 1);
+    json!({
+        "signer": signer.id,
+        "name": format!("signer-{number}"),
+        "identity_key": hex::encode(signer.identity_key.0),
+        "sealing_key": hex::encode(signer.sealing_key.0),
+        "witness_key": hex::encode(names::witness_key_of(number + 1).verifying_key().to_bytes()),
+    })
+    .to_string()
+}
+
+fn specification(allowed: &Address) -> String {
+    let key = |name| hex::encode(approval_key(name).verifying_key().to_bytes());
+    let mut text = "name = \"test-house\"\nsigners = [\"signer-0.json\", \"signer-1.json\"]\n\
+                    [governance]\npolicy_delay_s = 0\n"
+        .to_owned();
+    for list in ["policy", "people", "keys", "release"] {
+        let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"board\" }}]");
+    }
+    for (name, id, roles) in PEOPLE {
+        let keys = match name {
+            "ada" => "groups = [\"board\"]\napproval_key_files = [\"ada.key\"]".to_owned(),
+            "bob" | "cyd" => format!("groups = [\"board\"]\napproval_keys = [\"{}\"]", key(name)),
+            _ => String::new(),
+        };
+        let _ = write!(
+            text,
+            "[[people]]\nname = \"{name}\"\nid = \"{id}\"\nroles = {roles:?}\n{keys}\n"
+        );
+    }
+    let _ = write!(
+        text,
+        "[policy]\nschema = 1\nproposals-stay-open = \"1h\"\n\
+         [policy.confirmations]\nlitecoin-regtest = 6\n\
+         [[policy.destination]]\nnetwork = \"litecoin-regtest\"\naddress = \"{allowed}\"\n\
+         label = \"exchange\"\n\
+         [[policy.rule]]\nid = \"what-we-pay\"\npermit = true\n\
+         [[policy.rule]]\nid = \"fees\"\nfee-cap = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
+         [[policy.rule]]\nid = \"amounts\"\n\
+         [policy.rule.tiers]\nasset = \"litecoin-regtest/ltc\"\n\
+         steps = [{{ up-to = \"0.5\", require = [\"2 of board\"] }}]\n"
+    );
+    text.push_str(&witnesses::specification());
+    text
+}
+
+/// Signs the draft as another approver, as their own `charter sign` would.
+fn sign(draft: &Path, name: &str) -> PathBuf {
+    let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
+    let charter: CharterText = serde_json::from_value(file["charter"].take()).unwrap();
+    let signed = genesis::founded(charter, &[person(name)]).signatures.remove(0);
+    let path = draft.with_file_name(format!("{name}.signature"));
+    fs::write(&path, json!({ "founding": signed }).to_string()).unwrap();
+    path
+}

@@ -1,0 +1,50 @@
+//! Records keys and funds in the log, as signers and nodes would have brought them about.
+
+use std::{path::Path, sync::Arc};
+
+use strongroom_commands::Bus;
+use strongroom_commands_testkit::{BusExt as _, generator};
+use strongroom_domain::{
+    AccountId, KeyId, Network, WalletId,
+    deposit::{BlockRef, DepositSeen},
+    key::Protocol,
+    wallet::Tier,
+};
+use strongroom_domain_testkit::names::clock;
+use strongroom_store::SqliteLog;
+
+/// The account's balance: 1 LTC.
+pub(crate) const FUNDS: u128 = 100_000_000;
+
+/// What the log has after its founding.
+pub(crate) struct Stock {
+    pub(crate) wallet: WalletId,
+    pub(crate) account: AccountId,
+    pub(crate) free_key: KeyId,
+    pub(crate) hsm_key: KeyId,
+}
+
+/// Opens a bus on the log of a data directory that no server has open.
+pub(crate) fn with_bus<T: Send>(data: &Path, work: impl AsyncFnOnce(&Bus) -> T + Send) -> T {
+    let run = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.unwrap().block_on(async move {
+            let log = SqliteLog::open(data.join("log.db")).unwrap();
+            work(&Bus::open(Arc::new(log), clock).await.unwrap()).await
+        })
+    };
+    // The calling thread may already have a runtime.
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+}
+
+/// Creates three keys, a Litecoin wallet on the first, and an account with [`FUNDS`].
+pub(crate) async fn stock(bus: &Bus) -> Stock {
+    let key = bus.create_key(Protocol::FrostSecp256k1Tr, generator()).await;
+    let free_key = bus.create_key(Protocol::FrostSecp256k1Tr, generator()).await;
+    let hsm_key = bus.create_key(Protocol::Pkcs11Secp256k1, generator()).await;
+    let wallet = bus.create_wallet(Network::LITECOIN_REGTEST, key, Tier::Hot).await;
+    let place = format!("{}:0", "ab".repeat(32));
+    let block = BlockRef { height: 101, hash: "cd".repeat(32) };
+    bus.credit(DepositSeen { block, ..wallet.deposit(place, FUNDS) }).await;
+    Stock { wallet: wallet.id, account: wallet.account, free_key, hsm_key }
+}

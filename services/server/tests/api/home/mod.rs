@@ -1,0 +1,188 @@
+//! [`ServerHome`]: a server's directory with users, API tokens, a funded account and three active keys. The real admin
+//! commands initialize it once, and each test gets a copy. Its signers are simulated.
+
+mod browser;
+mod founding;
+mod ledger;
+mod people;
+mod server;
+mod witnesses;
+
+pub(crate) use browser::{Browser, Reply};
+pub(crate) use founding::{
+    PEOPLE, Template, admin, approval_key, cli, key_config, person, write_private,
+};
+pub(crate) use people::TestClock;
+pub(crate) use server::{Running, payment};
+pub(crate) use witnesses::Witnesses;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, SystemTime},
+};
+
+use anyhow::Result;
+use ed25519_dalek::SigningKey;
+use serde_json::Value;
+use strongroom_api::config::Config;
+use strongroom_domain::Timestamp;
+use strongroom_server::Server;
+use tempfile::TempDir;
+
+/// A server that has just started doesn't know the nonces that were used before. So it accepts only signatures that are
+/// made after this time, in seconds.
+pub(crate) const UNCERTAIN_S: u64 = 11;
+
+/// One test's copy of the [`Template`] directory, from which it starts servers.
+pub(crate) struct ServerHome {
+    folder: TempDir,
+    template: &'static Template,
+}
+
+/// Tests don't change it, but work on copies.
+pub(crate) fn template() -> &'static Template {
+    static TEMPLATE: OnceLock<Template> = OnceLock::new();
+    TEMPLATE.get_or_init(|| {
+        // Its bus needs a runtime of its own, and tests have one already.
+        std::thread::spawn(Template::found).join().unwrap()
+    })
+}
+
+impl ServerHome {
+    pub(crate) fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let template = template();
+        copy(template.folder.path(), folder.path());
+        Self { folder, template }
+    }
+
+    /// A second server's copy of everything.
+    pub(crate) fn twin(&self) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        copy(self.folder.path(), folder.path());
+        Self { folder, template: self.template }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(crate) fn token(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(&format!("{name}.token"))).unwrap().trim().to_owned()
+    }
+
+    /// Runs a command of `strongroom-server token`.
+    pub(crate) fn say_token(&self, command: &str, arguments: &[&str]) -> Result<Value> {
+        admin(&[&["token", command, "--config", &self.server_config()][..], arguments].concat())
+    }
+
+    /// The path of the last server's configuration. If there was none, a minimal one is written.
+    pub(crate) fn server_config(&self) -> String {
+        let path = self.path("strongroom.toml");
+        if !path.exists() {
+            self.configured("");
+        }
+        path.to_str().unwrap().to_owned()
+    }
+
+    /// Writes a person's configuration for the server at this URL. Only Ada has the key that it names.
+    pub(crate) fn user_config(&self, name: &str, url: &str) -> PathBuf {
+        let config = format!(
+            "server = \"{url}\"\ntoken_file = \"{name}.token\"\nperson = \"{}\"\n\
+             key_file = \"{name}.key\"\npassphrase_file = \"{name}.passphrase\"\n",
+            person(name)
+        );
+        let path = self.path(&format!("{name}.toml"));
+        std::fs::write(&path, config).unwrap();
+        path
+    }
+
+    /// Starts a server with the default limits.
+    pub(crate) async fn serve(&self) -> Running {
+        self.serve_with("").await
+    }
+
+    /// Starts a server; `more` is added to its configuration.
+    pub(crate) async fn serve_with(&self, more: &str) -> Running {
+        Running::start(&self.configured(more)).await
+    }
+
+    /// Starts a server that uses `clock` for sessions, codes and signed requests. This machine is
+    /// its trusted proxy, so that tests can claim any address.
+    pub(crate) async fn serve_at(&self, clock: &TestClock) -> Running {
+        self.serve_with_at("", clock).await
+    }
+
+    /// Like [`Self::serve_at`]; `more` is added to the configuration.
+    pub(crate) async fn serve_with_at(&self, more: &str, clock: &TestClock) -> Running {
+        let more = format!(
+            "[sign_in]\norigin = \"http://localhost:3008\"\ntrusted_proxies = [\"127.0.0.1/32\"]\n\
+             [limits]\nfailures_per_minute = 1000\n{more}"
+        );
+        Running::start_at(&self.configured(&more), clock.clock()).await
+    }
+
+    /// Starts a server whose clock is late while it starts, so that it accepts the signatures of machines at once.
+    pub(crate) async fn serve_for_machines(&self, more: &str) -> Running {
+        let late_s = Arc::new(AtomicU64::new(UNCERTAIN_S));
+        let lateness = Arc::clone(&late_s);
+        let clock = move || {
+            let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
+            Timestamp::from(SystemTime::now() - late)
+        };
+        let server = Running::start_at(&self.configured(more), Arc::new(clock)).await;
+        late_s.store(0, Ordering::Relaxed);
+        server
+    }
+
+    /// Returns why a server with this configuration doesn't start.
+    pub(crate) async fn refused_with(&self, more: &str) -> String {
+        match Config::read(&self.configured(more)) {
+            Ok(config) => {
+                let sealer = Arc::clone(&self.sealer);
+                let clock = Arc::new(strongroom_service::clock::now);
+                Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
+            }
+            Err(error) => error.to_string(),
+        }
+    }
+
+    pub(crate) fn configured(&self, more: &str) -> PathBuf {
+        let config = format!(
+            "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n{more}"
+        );
+        let path = self.path("strongroom.toml");
+        std::fs::write(&path, config).unwrap();
+        path
+    }
+}
+
+impl std::ops::Deref for ServerHome {
+    type Target = Template;
+
+    fn deref(&self) -> &Template {
+        self.template
+    }
+}
+
+/// A key that is the same in every run.
+pub(crate) fn seeded(number: u8) -> SigningKey {
+    SigningKey::from_bytes(&[number; 32])
+}
+
+fn copy(from: &Path, to: &Path) {
+    strongroom_secrets::make_private_folder(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}

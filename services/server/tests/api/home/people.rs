@@ -1,0 +1,94 @@
+//! Changes of people and machines that a quorum has approved, recorded while no server runs. Also a
+//! clock that tests can set.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::SystemTime,
+};
+
+use strongroom_api::sign_in::Clock;
+use strongroom_commands::Bus;
+use strongroom_commands_testkit::BusExt as _;
+use strongroom_credentials::{Invitation, Program};
+use strongroom_domain::{
+    Timestamp,
+    charter::{PeopleChange, Role},
+    proposal::Subject,
+};
+
+use super::{ServerHome, founding::person, ledger};
+
+/// Stands still until a test lets time pass.
+#[derive(Clone)]
+pub(crate) struct TestClock {
+    start: SystemTime,
+    passed: Arc<AtomicU64>,
+}
+
+impl Default for TestClock {
+    fn default() -> Self {
+        Self { start: SystemTime::now(), passed: Arc::default() }
+    }
+}
+
+impl TestClock {
+    pub(crate) fn now(&self) -> Timestamp {
+        Timestamp::from(self.start).plus_seconds(self.passed.load(Ordering::SeqCst))
+    }
+
+    pub(crate) fn pass(&self, seconds: u64) {
+        self.passed.fetch_add(seconds, Ordering::SeqCst);
+    }
+
+    pub(crate) fn clock(&self) -> Clock {
+        let clock = self.clone();
+        Arc::new(move || clock.now())
+    }
+}
+
+impl ServerHome {
+    /// Lets a quorum approve changes, one after the other.
+    pub(crate) fn agree(&self, changes: Vec<PeopleChange>) {
+        self.with_bus(async move |bus| {
+            for change in changes {
+                bus.propose_and_approve(Subject::People(change)).await;
+            }
+        });
+    }
+
+    /// Works on the log while no server runs.
+    pub(crate) fn with_bus<T: Send>(&self, work: impl AsyncFnOnce(&Bus) -> T + Send) -> T {
+        ledger::with_bus(&self.path("data"), work)
+    }
+
+    /// Lets a quorum give Ian this role instead of his own, and returns a token for it.
+    pub(crate) fn token_as(&self, role: Role) -> String {
+        let ian = person("ian");
+        let roles = BTreeSet::from([role]);
+        let groups = BTreeSet::new();
+        self.agree(vec![PeopleChange::ChangeRights { person: ian, roles, groups }]);
+        let out = self.path(&format!("{}.token", role.name()));
+        let person = ["--person", &ian.to_string()];
+        let rest = ["--role", role.name(), "--out", out.to_str().unwrap()];
+        self.say_token("issue", &[&person[..], &rest].concat()).unwrap();
+        self.token(role.name())
+    }
+
+    /// Lets a quorum invite a person, and returns the invitation.
+    pub(crate) fn invite(&self, name: &str) -> String {
+        let [custody, _] = self.invite_to_both(name);
+        custody
+    }
+
+    /// Returns the invitations to the custody server and to the compliance server.
+    pub(crate) fn invite_to_both(&self, name: &str) -> [String; 2] {
+        let invitations = Invitation::pair();
+        let invitation = invitations[0].hash(Program::Custody);
+        self.agree(vec![PeopleChange::Invite { person: person(name), invitation }]);
+        invitations.map(|invitation| invitation.text().expose().to_owned())
+    }
+}

@@ -1,0 +1,218 @@
+//! A running server, and a client that sends requests with a person's token.
+
+use std::{net::SocketAddr, path::Path, sync::Arc};
+
+use ed25519_dalek::Signer as _;
+use reqwest::Method;
+use serde_json::{Value, json};
+use strongroom_api::{config::Config, sign_in::Clock};
+use strongroom_domain::{AccountId, Address, Bytes, PersonId, WalletId};
+use strongroom_follower::{Client, Identity};
+use strongroom_server::{Monitor, ServeError, Server};
+use tokio::sync::oneshot;
+
+use super::{ServerHome, founding::approval_key, seeded, template};
+
+/// A server in the test's process.
+pub(crate) struct Running {
+    pub(crate) url: String,
+    monitor: SocketAddr,
+    stop: oneshot::Sender<()>,
+    end: oneshot::Receiver<Result<(), ServeError>>,
+    client: reqwest::Client,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Answer {
+    pub(crate) status: u16,
+    pub(crate) kind: String,
+    pub(crate) retry_after: Option<String>,
+    pub(crate) body: Value,
+}
+
+/// An answer that isn't JSON.
+pub(crate) struct Raw {
+    pub(crate) status: u16,
+    pub(crate) kind: String,
+    pub(crate) cache: String,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Raw {
+    pub(crate) fn text(self) -> String {
+        String::from_utf8(self.bytes).unwrap()
+    }
+}
+
+impl Answer {
+    /// Asserts that this is a problem document of this type.
+    pub(crate) fn is_problem(&self, status: u16, kind: &str) {
+        assert_eq!(self.status, status, "{}", self.body);
+        assert_eq!(self.kind, "application/problem+json");
+        assert_eq!(self.body["type"], format!("/problems/{kind}"), "{}", self.body);
+        assert_eq!(self.body["status"], status);
+        assert!(!self.body["detail"].as_str().unwrap().is_empty());
+        if let Some(rule) = kind.strip_prefix("refused/") {
+            assert_eq!(self.body["rule"], rule);
+        }
+    }
+
+    pub(crate) fn text(&self, field: &str) -> String {
+        self.body[field].as_str().unwrap_or_else(|| panic!("no {field}: {}", self.body)).to_owned()
+    }
+}
+
+impl Running {
+    pub(crate) async fn start(config: &Path) -> Self {
+        Self::start_at(config, Arc::new(strongroom_service::clock::now)).await
+    }
+
+    /// Uses another clock for sessions, codes and signed requests.
+    pub(crate) async fn start_at(config: &Path, clock: Clock) -> Self {
+        let mut config = Config::read(config).unwrap();
+        config.monitor = Some(SocketAddr::from(([127, 0, 0, 1], 0)));
+        let (stop, told) = oneshot::channel();
+        let (listens, addresses) = oneshot::channel();
+        let (ended, end) = oneshot::channel();
+        // A runtime of its own, so that everything of the server ends with it.
+        std::thread::spawn(move || {
+            let mut runtime = tokio::runtime::Builder::new_multi_thread();
+            let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
+            let result = runtime.block_on(async {
+                let sealer = Arc::clone(&template().sealer);
+                let monitor = Monitor::listen(&config).await.unwrap();
+                let server = Server::open_with_clock(config, sealer, clock).await.unwrap();
+                monitor.show(&server);
+                listens.send([server.address(), monitor.address().unwrap()]).unwrap();
+                let told = async {
+                    let _ = told.await;
+                };
+                server.run(told).await
+            });
+            drop(runtime);
+            ended.send(result).unwrap();
+        });
+        let [address, monitor] = addresses.await.unwrap();
+        let url = format!("http://{address}");
+        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+        Self { url, monitor, stop, end, client }
+    }
+
+    pub(crate) async fn metrics(&self) -> String {
+        let request = self.client.get(format!("http://{}/metrics", self.monitor));
+        request.send().await.unwrap().error_for_status().unwrap().text().await.unwrap()
+    }
+
+    pub(crate) async fn stop(self) {
+        drop(self.stop);
+        self.end.await.unwrap().unwrap();
+    }
+
+    /// Waits until it stops by itself, and returns the reason.
+    pub(crate) async fn stopped(self) -> ServeError {
+        let Self { end, stop, .. } = self;
+        let reason = end.await.unwrap().unwrap_err();
+        drop(stop);
+        reason
+    }
+
+    /// The origin that machines must sign.
+    pub(crate) fn origin(&self) -> String {
+        self.url.replace("127.0.0.1", "localhost")
+    }
+
+    /// The client of a machine, which signs with the key of this seed.
+    pub(crate) fn machine(&self, id: PersonId, seed: u8) -> Client {
+        let sign = move |text: &str| {
+            let signature = seeded(seed).sign(text.as_bytes());
+            Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))
+        };
+        Client::new(&self.origin(), Identity::Machine { id, sign: Arc::new(sign) }).unwrap()
+    }
+
+    /// Sends a request unchanged.
+    pub(crate) async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: impl Into<reqwest::Body>,
+    ) -> Answer {
+        let method = Method::from_bytes(method.as_bytes()).unwrap();
+        let mut request = self.client.request(method, format!("{}{path}", self.url)).body(body);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let response = request.send().await.unwrap();
+        let header = |name: &str| {
+            response.headers().get(name).map(|value| value.to_str().unwrap().to_owned())
+        };
+        let kind = header("content-type").unwrap_or_default();
+        let retry_after = header("retry-after");
+        let status = response.status().as_u16();
+        let text = response.text().await.unwrap();
+        let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
+        Answer { status, kind, retry_after, body }
+    }
+
+    /// Returns an answer that isn't JSON: status, content type, cache control and bytes.
+    pub(crate) async fn raw(&self, path: &str, token: Option<&str>) -> Raw {
+        let mut request = self.client.get(format!("{}{path}", self.url));
+        if let Some(token) = token {
+            request = request.bearer_auth(token);
+        }
+        let response = request.send().await.unwrap();
+        let header = |name: &str| {
+            let value = response.headers().get(name);
+            value.map_or("", |value| value.to_str().unwrap()).to_owned()
+        };
+        let kind = header("content-type");
+        let cache = header("cache-control");
+        let status = response.status().as_u16();
+        Raw { status, kind, cache, bytes: response.bytes().await.unwrap().to_vec() }
+    }
+
+    pub(crate) async fn get(&self, token: &str, path: &str) -> Answer {
+        let bearer = format!("Bearer {token}");
+        self.send("GET", &format!("/api/v1{path}"), &[("authorization", &bearer)], "").await
+    }
+
+    /// `key` is the `Idempotency-Key`.
+    pub(crate) async fn post(&self, token: &str, path: &str, key: &str, body: &Value) -> Answer {
+        let bearer = format!("Bearer {token}");
+        let headers = [("authorization", bearer.as_str()), ("idempotency-key", key)];
+        self.send("POST", &format!("/api/v1{path}"), &headers, body.to_string()).await
+    }
+
+    pub(crate) async fn graphql(&self, token: &str, query: &str) -> Value {
+        let bearer = format!("Bearer {token}");
+        let body = json!({ "query": query }).to_string();
+        let headers = [("authorization", bearer.as_str())];
+        self.send("POST", "/graphql", &headers, body).await.body
+    }
+
+    /// An approver's signed approval, as the body of the request.
+    pub(crate) async fn signed(&self, home: &ServerHome, name: &str, proposal: &str) -> Value {
+        let approval = self.get(&home.token(name), &format!("/approvals/{proposal}")).await;
+        let key = approval_key(name);
+        let signature = key.sign(approval.text("statement").as_bytes());
+        json!({
+            "answer": "approve",
+            "key": hex::encode(key.verifying_key().to_bytes()),
+            "signature": hex::encode(signature.to_bytes()),
+        })
+    }
+}
+
+/// A payment out of the template's account. The amount is in litoshi, and the fee may be up to 10 000.
+pub(crate) fn payment(
+    account: AccountId,
+    wallet: WalletId,
+    amount: u64,
+    destination: &Address,
+) -> Value {
+    json!({
+        "account": account, "wallet": wallet, "asset": "litecoin-regtest/ltc",
+        "amount": amount.to_string(), "destination": destination, "fee_cap": "10000",
+    })
+}

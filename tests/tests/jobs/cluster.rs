@@ -1,0 +1,187 @@
+//! Real signers for a log, and the jobs that work with them.
+
+use super::faults::{Faults, FaultyLog, NoAnswer};
+use super::nodes::{ETHEREUM, LITECOIN};
+use super::signers::{NewSigner, RunningSigner};
+use super::{clock, until};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use strongroom_commands::Bus;
+use strongroom_commands::ceremony::Ceremonies;
+use strongroom_commands::checkpoints::{
+    Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Policy, Settings,
+};
+use strongroom_commands::proof::Proofs;
+use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
+use strongroom_commands::worker::{Wakeup, Worker};
+use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
+use strongroom_domain::charter::{Enrolment, TlsPublicKey};
+use strongroom_domain::key::{Proof, Protocol};
+use strongroom_domain::wallet::Tier;
+use strongroom_domain::{Bytes, KeyId, SignerId};
+use strongroom_domain_testkit::checkpoints::log_keys;
+use strongroom_eventlog::{LogKeys, LogVerifier, Position, TreeHead};
+use strongroom_store::ReadLog as _;
+
+/// Signs checkpoints with the log's keys, and keeps the newest. Witnesses have cosigned what it keeps.
+struct LogSigner {
+    keys: LogKeys,
+    kept: Mutex<Option<String>>,
+    faults: Arc<Faults>,
+}
+
+impl CheckpointSigner for LogSigner {
+    fn sign(&self, _: &LogVerifier, head: TreeHead) -> Result<String, String> {
+        Ok(self.keys.sign(head, clock()).unwrap().note().to_string())
+    }
+}
+
+/// No job needs these signatures, and signers ignore a wrong one.
+impl HeadSigner for LogSigner {
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
+        Ok(Bytes::default())
+    }
+}
+
+impl CheckpointKeeper for LogSigner {
+    fn keep(&self, checkpoint: &str) -> Result<(), String> {
+        let keep = || *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
+        self.faults.call_blocking(keep).map_err(|_: NoAnswer| "no answer".to_owned())
+    }
+
+    fn keep_earlier(&self, _: &[&str]) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Running signers, which also witness the log.
+pub(crate) struct SignerCluster {
+    /// The bus that initialized the log. A scenario opens another one after each crash.
+    pub(crate) bus: Bus,
+    signers: Vec<RunningSigner>,
+    log_signer: Arc<LogSigner>,
+}
+
+impl SignerCluster {
+    /// Initializes the log with two signers, and starts them.
+    pub(crate) async fn new(log: &FaultyLog) -> Self {
+        Self::with_signers(log, ["signer 1", "signer 2"].map(NewSigner::create).into(), Vec::new())
+            .await
+    }
+
+    /// Like [`Self::new`], with these connected and air-gapped signers.
+    pub(crate) async fn with_signers(
+        log: &FaultyLog,
+        new: Vec<NewSigner>,
+        offline: Vec<Enrolment>,
+    ) -> Self {
+        let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+        let enrolments = new.iter().map(NewSigner::enrolment).chain(offline).collect();
+        bus.initialize_with(enrolments, withdrawal_policy(&[LITECOIN, ETHEREUM])).await;
+        let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
+        let server = TlsPublicKey(server_key().public_key());
+        let mut signers = Vec::new();
+        for signer in new {
+            signers.push(signer.start(server, genesis, &log.faults).await);
+        }
+        let keys = log_keys(bus.log_id(), 0);
+        let faults = Arc::clone(&log.faults);
+        let log_signer = Arc::new(LogSigner { keys, kept: Mutex::default(), faults });
+        Self { bus, signers, log_signer }
+    }
+
+    /// Starts the jobs that work with signers, except `transfers`.
+    pub(crate) fn start(&self, bus: &Bus, worker: &mut Worker) -> (Signers, Checkpoints) {
+        let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
+        let board = Board::new(None);
+        let head_signer: Arc<dyn HeadSigner> = Arc::<LogSigner>::clone(&self.log_signer);
+        let signers = Signers::start(bus, &server_key(), endpoints, &board, &head_signer);
+        worker.wake_on(signers.changes(), Wakeup::Signers);
+        let parts = CheckpointParts {
+            bus: bus.clone(),
+            board,
+            witnesses: signers.witnesses(bus),
+            signer: Arc::<LogSigner>::clone(&self.log_signer),
+            keeper: Arc::<LogSigner>::clone(&self.log_signer),
+            settings: Settings::default(),
+        };
+        let checkpoints = Checkpoints::start(parts, worker);
+        worker.start(SignerHealth(signers.clone()));
+        worker.start(Ceremonies {
+            bus: bus.clone(),
+            signers: signers.clone(),
+            checkpoints: checkpoints.clone(),
+            holder_timeout: Duration::from_mins(15),
+        });
+        worker.start(Proofs {
+            bus: bus.clone(),
+            signers: signers.clone(),
+            checkpoints: checkpoints.clone(),
+        });
+        (signers, checkpoints)
+    }
+
+    pub(crate) fn signers(&self) -> Vec<SignerId> {
+        self.signers.iter().map(|signer| signer.id).collect()
+    }
+
+    /// A key that a quorum has agreed to. Both signers must sign with it.
+    pub(crate) async fn request_key(&self, protocol: Protocol) -> KeyId {
+        self.bus.approve_key(protocol, self.signers()).await
+    }
+
+    /// Lets the signers make `count` keys, and prove that they can sign with them.
+    pub(crate) async fn keys(&self, protocol: Protocol, count: usize) -> Vec<KeyId> {
+        let mut keys = Vec::new();
+        for _ in 0..count {
+            keys.push(self.request_key(protocol).await);
+        }
+        let bus = &self.bus;
+        let mut worker = Worker::new(bus);
+        self.start(bus, &mut worker);
+        let are_proven = || keys.iter().all(|key| proven_epoch(bus, *key) == Some(1));
+        until(&"keys are made", &worker.handle(), are_proven).await;
+        keys
+    }
+
+    pub(crate) async fn wallet(&self, key: KeyId) -> TestWallet {
+        self.bus.create_wallet(LITECOIN, key, Tier::Hot).await
+    }
+
+    /// A wallet of such a key with one UTXO, of 0.01 coins.
+    pub(crate) async fn funded_wallet(&self, key: KeyId) -> TestWallet {
+        let wallet = self.wallet(key).await;
+        self.bus.fund(&wallet, &[1_000_000]).await;
+        wallet
+    }
+
+    /// The newest checkpoint.
+    pub(crate) fn checkpoint(&self) -> String {
+        self.log_signer.kept.lock().unwrap().clone().unwrap()
+    }
+
+    /// Whether the kept checkpoint covers the whole log.
+    pub(crate) fn is_covered(&self, bus: &Bus) -> bool {
+        let kept = self.log_signer.kept.lock().unwrap();
+        // The lines of a checkpoint (C2SP tlog-checkpoint) begin with the log's name and its size.
+        let size = kept.as_ref().and_then(|text| text.lines().nth(1));
+        size.is_some_and(|size| size == bus.log().head().position.get().to_string())
+    }
+
+    /// Asserts that the kept checkpoint counts by the log's charter.
+    pub(crate) fn check_checkpoint(&self) {
+        let kept = self.log_signer.kept.lock().unwrap();
+        self.bus.read(|state| {
+            let policy = Policy::of(state.charter.in_force().unwrap()).unwrap();
+            policy.count(kept.as_ref().unwrap()).unwrap();
+        });
+    }
+}
+
+/// The epoch of the shares with which the key's holders have proven last that they can sign.
+pub(crate) fn proven_epoch(bus: &Bus, key: KeyId) -> Option<u32> {
+    bus.read(|state| match state.keys.get(&key)?.active().ok()?.proof {
+        Proof::Given { epoch } => Some(epoch),
+        Proof::Awaited => None,
+    })
+}

@@ -10,12 +10,10 @@
     reason = "clippy takes helpers of an integration test for product code"
 )]
 
-#[path = "../../eventlog/testkit/src/repetitions.rs"]
-mod repetitions;
-
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{Command, Head, Position, Timestamp};
+use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
     consumption::Consumptions,

@@ -4,10 +4,11 @@
 
 use std::time::Instant;
 
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
+
+use super::cluster::{Cluster, Where};
 use super::cost::{Costs, cost, ms, times};
-use super::forge::clock;
-use super::transactions::Custody;
-use super::world::{Where, World};
 use super::{Kind, folder};
 
 /// Number of signatures with FROST and with ECDSA, which is slower.
@@ -21,8 +22,8 @@ fn lengths() -> Vec<u64> {
 
 /// Signers whose log has this length, and what they needed.
 struct LongLog {
-    world: World,
-    custody: Custody,
+    cluster: Cluster,
+    wallet: TestWallet,
     length: u64,
     signing: Costs,
     /// For reading a payment's entries.
@@ -34,23 +35,24 @@ impl LongLog {
     fn make(kind: Kind, length: u64) -> Self {
         let (_, disk) = super::disks().pop().unwrap();
         let root = folder(&disk);
-        let mut world = World::found(root.path(), SIZE.1, Where::Processes, clock());
-        let key = world.request_key(kind, SIZE);
-        world.create_key(key);
-        let custody = world.custody(kind, key, SIZE);
-        while world.forge.head().position.get() < length {
-            world.add_stopped_payment(&custody);
+        let mut cluster = Cluster::start(root.path(), SIZE.1, Where::Processes, clock());
+        let key = cluster.request_key(kind, SIZE);
+        cluster.create_key(key);
+        let wallet = cluster.create_wallet(kind, key, SIZE);
+        while cluster.ledger.size() < length {
+            cluster.add_stopped_payment(&wallet);
         }
-        let ids = world.process_ids();
-        let entries = world.forge.head().position.get();
-        let whole_log = cost(&ids, || world.update_signers_in_parts()).0;
+        let ids = cluster.process_ids();
+        let entries = cluster.ledger.size();
+        let orders = cluster.updates_in_parts();
+        let whole_log = cost(&ids, || cluster.send_to_all(orders)).0;
         let started = Instant::now();
-        for signer in 0..world.ids.len() {
-            world.restart(signer);
+        for signer in 0..cluster.ids.len() {
+            cluster.restart(signer);
         }
         let each = started.elapsed().as_nanos() / u128::from(SIZE.1);
-        world.send_checkpoint();
-        let memory = world.process_ids().into_iter().map(resident).max().unwrap();
+        cluster.send_checkpoint();
+        let memory = cluster.process_ids().into_iter().map(resident).max().unwrap();
         println!(
             "{} {entries} entries: read by 3 signers in {} ({} of the processor for each entry and signer), \
              restart {}, {memory} MiB each",
@@ -60,7 +62,7 @@ impl LongLog {
             ms(u64::try_from(each).unwrap()),
         );
         let (signing, reading) = Default::default();
-        Self { world, custody, length: entries, signing, reading, _root: root }
+        Self { cluster, wallet, length: entries, signing, reading, _root: root }
     }
 }
 
@@ -76,14 +78,14 @@ pub(crate) fn measure(kind: Kind) {
         lengths().into_iter().map(|length| LongLog::make(kind, length)).collect();
     for number in 0..=SIGNATURES[usize::from(kind == Kind::Ecdsa)] {
         for old in &mut logs {
-            let world = &mut old.world;
-            let ids = world.process_ids();
-            let request = world.pay(&old.custody);
-            let orders = world.updates_without_cosigning();
-            let reading = cost(&ids, || world.send_to_all(orders)).0;
+            let cluster = &mut old.cluster;
+            let ids = cluster.process_ids();
+            let request = cluster.pay(&old.wallet);
+            let orders = cluster.updates_without_cosigning();
+            let reading = cost(&ids, || cluster.send_to_all(orders)).0;
             let transfer = request.intent.transfer;
-            let (signing, signed) = cost(&ids, || world.sign(&old.custody, transfer));
-            world.confirm_payment(&old.custody, &request, signed);
+            let (signing, signed) = cost(&ids, || cluster.sign(&old.wallet, transfer));
+            cluster.confirm_payment(&old.wallet, &request, signed);
             // The first payment is not counted, because it opens shares and fills caches.
             if number > 0 {
                 old.signing.push(signing);

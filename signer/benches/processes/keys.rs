@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
+use strongroom_domain_testkit::names::clock;
+
+use super::cluster::{Cluster, Where};
 use super::cost::{Cost, Costs, cost, ms, times};
-use super::forge::clock;
-use super::world::{Where, World};
 use super::{Kind, Size, bare_ecdsa, bare_frost, folder};
 
 /// Number of signatures with FROST and with ECDSA, which is ten times slower.
@@ -60,26 +61,26 @@ fn say(subject: &str, what: &str, ours: Cost, bare: Cost) {
 
 /// What signers and the coordinator need without the making of checkpoints, which is the work of
 /// the log and of outside witnesses.
-fn without_checkpoints(world: &mut World, run: impl FnOnce(&mut World)) -> Cost {
-    world.take_checkpoint_cost();
-    let ids = world.process_ids();
-    let whole = cost(&ids, || run(world)).0;
-    whole - world.take_checkpoint_cost()
+fn without_checkpoints(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) -> Cost {
+    cluster.take_checkpoint_cost();
+    let ids = cluster.process_ids();
+    let whole = cost(&ids, || run(cluster)).0;
+    whole - cluster.take_checkpoint_cost()
 }
 
 pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     let root = folder(disk);
-    let mut world = World::found(root.path(), size.1, Where::Processes, clock());
+    let mut cluster = Cluster::start(root.path(), size.1, Where::Processes, clock());
     let subject = format!("{} {} of {}, {name}", kind.name(), size.0, size.1);
-    let ids = world.process_ids();
+    let ids = cluster.process_ids();
 
     let keys = if kind == Kind::Ecdsa && size.1 > 3 { 1 } else { KEYS };
     let mut ours = Costs::default();
     let mut bare = Costs::default();
     let mut made = Vec::new();
     for _ in 0..keys {
-        let key = world.request_key(kind, size);
-        ours.push(without_checkpoints(&mut world, |world| world.create_key(key)));
+        let key = cluster.request_key(kind, size);
+        ours.push(without_checkpoints(&mut cluster, |cluster| cluster.create_key(key)));
         let (cost, parties) = cost(&[], || Bare::make(kind, size));
         bare.push(cost);
         made.push((key, parties));
@@ -87,16 +88,16 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     say(&subject, "DKG", ours.typical(), bare.typical());
     let (key, parties) = made.pop().unwrap();
 
-    let custody = world.custody(kind, key, size);
+    let wallet = cluster.create_wallet(kind, key, size);
     let (mut ours, mut bare, mut readings) = Default::default();
     let count = SIGNATURES[usize::from(kind == Kind::Ecdsa)];
     for number in 0..=u8::try_from(count).unwrap() {
-        let request = world.pay(&custody);
-        let orders = world.updates();
-        let reading = cost(&ids, || world.send_to_all(orders)).0;
-        let (signing, signed) = cost(&ids, || world.sign(&custody, request.intent.transfer));
+        let request = cluster.pay(&wallet);
+        let orders = cluster.updates();
+        let reading = cost(&ids, || cluster.send_to_all(orders)).0;
+        let (signing, signed) = cost(&ids, || cluster.sign(&wallet, request.intent.transfer));
         let alone = cost(&[], || parties.sign(size, number)).0;
-        world.confirm_payment(&custody, &request, signed);
+        cluster.confirm_payment(&wallet, &request, signed);
         // The first signature is not counted, because it opens shares and fills caches.
         if number > 0 {
             Costs::push(&mut ours, signing);
@@ -110,8 +111,8 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     let mut ours = Costs::default();
     let mut bare = Costs::default();
     for _ in 0..keys {
-        let epoch = world.request_refresh(key);
-        ours.push(without_checkpoints(&mut world, |world| world.refresh(key, epoch)));
+        let epoch = cluster.request_refresh(key);
+        ours.push(without_checkpoints(&mut cluster, |cluster| cluster.refresh(key, epoch)));
         bare.push(cost(&[], || parties.refresh()).0);
     }
     say(&subject, "refresh", ours.typical(), bare.typical());

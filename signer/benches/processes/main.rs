@@ -2,9 +2,8 @@
 //! creating, using and refreshing keys, what a signer's checks cost, and what a long log changes.
 //! No assertion depends on time.
 //!
-//! There is no server. The bench writes a valid log itself, with the tools of the *hostile tests*, in
-//! which the server attacks. It also coordinates the signers. So it measures only the signers' work,
-//! the network and the disk.
+//! There is no server. The bench writes a valid log itself, and coordinates the signers. So it measures
+//! only the signers' work, the network and the disk.
 //!
 //! `cargo bench -p strongroom-signer --bench processes -- [keys | throughput | growth] [2-of-3]
 //! [frost | ecdsa]` runs some parts, and without arguments all. Set `BENCH_DIR` to the place for
@@ -25,25 +24,14 @@
 #[path = "../bare/mod.rs"]
 mod bare_ecdsa;
 mod bare_frost;
+mod cluster;
 mod cost;
-#[path = "../../../tests/tests/e2e/hostile/forge.rs"]
-#[allow(dead_code, reason = "the tests use the rest of it")]
-mod forge;
-#[path = "../../../tests/fixtures/src/founding.rs"]
-mod founding;
 mod growth;
 mod keys;
-#[path = "../../../tests/tests/e2e/hostile/notary.rs"]
-#[allow(dead_code, reason = "the tests use the rest of it")]
-mod notary;
 mod payment;
 mod process;
 mod sessions;
 mod throughput;
-#[path = "../../../tests/tests/e2e/hostile/transactions.rs"]
-#[allow(dead_code, clippy::unused_self, reason = "the tests use the rest of it")]
-mod transactions;
-mod world;
 
 use std::path::PathBuf;
 

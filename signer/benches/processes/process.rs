@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::Digest;
-use strongroom_domain::charter::{self, Enrolment, LogPin, TlsPublicKey};
+use strongroom_domain::charter::{Enrolment, LogPin, TlsPublicKey};
+use strongroom_domain_testkit::names::clock;
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;
 use strongroom_signer::order::{Signer, SignerParts};
+use strongroom_signer_testkit::enrollment;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting};
-
-use super::forge::clock;
 
 /// Cargo builds it for this bench.
 const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-signer");
@@ -76,24 +76,9 @@ impl Process {
         self.folder.join("data")
     }
 
-    /// A field of the file in which the signer describes itself for the charter.
-    fn enrolled(&self, name: &str) -> String {
-        let text = fs::read(self.data().join("enrolment.json")).unwrap();
-        let json: serde_json::Value = serde_json::from_slice(&text).unwrap();
-        json[name].as_str().unwrap().to_owned()
-    }
-
     pub(crate) fn enrolment(&self) -> Enrolment {
-        Enrolment {
-            id: self.enrolled("signer").parse().unwrap(),
-            identity_key: self.enrolled("identity_key").parse().unwrap(),
-            sealing_key: self.enrolled("sealing_key").parse().unwrap(),
-            link: charter::Link::Connected {
-                witness_key: self.enrolled("witness_key").parse().unwrap(),
-            },
-            label: None,
-            running: None,
-        }
+        let file = fs::read(self.data().join("enrolment.json")).unwrap();
+        enrollment(&serde_json::from_slice(&file).unwrap())
     }
 
     pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {

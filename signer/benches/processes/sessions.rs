@@ -3,18 +3,18 @@
 
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
-use strongroom_domain::key::{CeremonyPlan, KeyChange, RoundPublished};
+use strongroom_domain::key::{KeyChange, RoundPublished};
 use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
 use strongroom_domain::transfer::AttemptSigned;
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
+use strongroom_domain_testkit::names::{MAKER, clock};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
-use super::forge::clock;
-use super::transactions::Custody;
-use super::world::World;
+use super::cluster::Cluster;
 use super::{Kind, Size};
 
-impl World {
+impl Cluster {
     fn letters_to(
         &self,
         signer: usize,
@@ -34,15 +34,8 @@ impl World {
 
     /// Requests a key with all signers and approves it.
     pub(crate) fn request_key(&mut self, kind: Kind, (threshold, _): Size) -> KeyId {
-        let key = KeyId(Uuid::now_v7());
-        let proposal = ProposalId(Uuid::now_v7());
-        let participants = self.ids.clone();
-        let plan = CeremonyPlan { key, protocol: kind.protocol(), threshold, participants };
-        let maker = self.forge.people.maker;
-        let expires_at = self.forge.time.plus_seconds(86_400);
-        let cosigners = Vec::new();
-        self.forge.run(Command::RequestKey { proposal, plan, cosigners, maker, expires_at });
-        self.forge.agree(proposal);
+        let (key, proposal) = self.ledger.propose_key(kind.protocol(), threshold, self.ids.clone());
+        self.ledger.reach_quorum(proposal);
         self.update_signers();
         key
     }
@@ -55,15 +48,15 @@ impl World {
     /// Requests new shares for the same holders and approves them. Returns the new epoch.
     pub(crate) fn request_refresh(&mut self, key: KeyId) -> u32 {
         let none = std::collections::BTreeSet::new();
-        let planned: KeyChange = planned_change(&self.forge.state, key, none, None).unwrap();
+        let planned: KeyChange = planned_change(&self.ledger.state, key, none, None).unwrap();
         let proposal = ProposalId(Uuid::now_v7());
-        let maker = self.forge.people.maker;
-        let expires_at = self.forge.time.plus_seconds(86_400);
-        let request = Command::RequestKeyChange { proposal, change: planned, maker, expires_at };
-        self.forge.run(request);
-        self.forge.agree(proposal);
+        let expires_at = self.ledger.now.plus_seconds(86_400);
+        let request =
+            Command::RequestKeyChange { proposal, change: planned, maker: MAKER, expires_at };
+        self.ledger.run(request);
+        self.ledger.reach_quorum(proposal);
         self.update_signers();
-        let active = self.forge.state.keys[&key].existing().unwrap();
+        let active = self.ledger.state.keys[&key].existing().unwrap();
         active.change.as_ref().unwrap().epoch
     }
 
@@ -97,16 +90,16 @@ impl World {
                         private_messages.extend(sealed);
                         if !package.as_slice().is_empty() {
                             let broadcast = RoundPublished { signer, epoch, round, package };
-                            self.forge.run(Command::PublishRound { key, published: broadcast });
+                            self.ledger.run(Command::PublishRound { key, published: broadcast });
                             published = true;
                         }
                     }
                     Reply::Confirmed { confirmed } => {
-                        self.forge.run(Command::ConfirmKey { key, confirmed });
+                        self.ledger.run(Command::ConfirmKey { key, confirmed });
                         ended += 1;
                     }
                     Reply::EpochConfirmed { confirmed } => {
-                        self.forge.run(Command::ConfirmEpoch { key, confirmed });
+                        self.ledger.run(Command::ConfirmEpoch { key, confirmed });
                         ended += 1;
                     }
                     other => panic!("round {round}: {other:?}"),
@@ -123,13 +116,13 @@ impl World {
     }
 
     /// Signs and verifies the transfer's first attempt.
-    pub(crate) fn sign(&mut self, custody: &Custody, transfer: TransferId) -> AttemptSigned {
-        let context = TransferContext::of(&self.forge.state, transfer).unwrap();
+    pub(crate) fn sign(&mut self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
+        let context = TransferContext::of(&self.ledger.state, transfer).unwrap();
         let payloads = check(&context, clock()).unwrap().sign;
-        let active = self.forge.state.keys[&custody.key].existing().unwrap().clone();
+        let active = self.ledger.state.keys[&wallet.key].existing().unwrap().clone();
         let work = Work::Attempt { transfer, attempt: 1 };
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
-        let signers = custody.signers.clone();
+        let signers = wallet.signers.clone();
         let places: Vec<usize> = signers.iter().map(|signer| self.place(*signer)).collect();
         let mut previous_broadcasts = Vec::<SignerBroadcast>::new();
         let mut previous_letters = Vec::<PrivateMessage>::new();
@@ -158,7 +151,7 @@ impl World {
             (previous_broadcasts, previous_letters) = (round_broadcasts, next);
         }
         let signatures = combine(PublicKey::from(&active), &payloads, &broadcasts).unwrap();
-        let context = TransferContext::of(&self.forge.state, transfer).unwrap();
+        let context = TransferContext::of(&self.ledger.state, transfer).unwrap();
         let SignedTx { raw, id } = context.assemble(&signatures).unwrap();
         AttemptSigned { attempt: 1, raw, transaction: id }
     }

@@ -4,12 +4,13 @@
 
 use strongroom_domain::Bytes;
 use strongroom_domain::protocol::{Reply, SignerBroadcast};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
+use super::cluster::{Cluster, Where};
 use super::cost::{cost, ms, times};
-use super::forge::clock;
 use super::sessions::frost_round;
-use super::world::{Where, World};
 use super::{Kind, bare_frost, folder};
 
 const PAYMENTS: u32 = 200;
@@ -22,40 +23,40 @@ pub(crate) fn measure(kind: Kind) {
     let (_, memory) = super::disks().pop().unwrap();
     let root = folder(&memory);
     let size = (2, 3);
-    let mut world = World::found(root.path(), size.1, Where::Here, clock());
-    let key = world.request_key(kind, size);
-    world.create_key(key);
-    let custody = world.custody(kind, key, size);
-    world.update_signers();
+    let mut cluster = Cluster::start(root.path(), size.1, Where::Here, clock());
+    let key = cluster.request_key(kind, size);
+    cluster.create_key(key);
+    let wallet = cluster.create_wallet(kind, key, size);
+    cluster.update_signers();
     let bare = bare_frost::Parties::make(size.0, size.1);
     let others = bare.others_commitments();
     let mut spent: [u64; 6] = [0; 6];
     let mut entries = 0;
     for number in 0..=PAYMENTS {
-        let before = world.forge.head().position.get();
-        let request = world.pay(&custody);
-        entries += world.forge.head().position.get() - before;
+        let before = cluster.ledger.size();
+        let request = cluster.pay(&wallet);
+        entries += cluster.ledger.size() - before;
         let transfer = request.intent.transfer;
         let mut updating = Vec::new();
-        for order in world.updates() {
+        for order in cluster.updates() {
             // Only the first signer is measured. The second one is needed for its commitment.
-            updating.push(timed(|| world.ask(vec![(0, order.clone())])).0);
-            world.ask(vec![(1, order.clone()), (2, order)]);
+            updating.push(timed(|| cluster.ask(vec![(0, order.clone())])).0);
+            cluster.ask(vec![(1, order.clone()), (2, order)]);
         }
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
         let commit = frost_round(transfer, &session, 1, Vec::new());
-        let (committing, first) = timed(|| world.ask(vec![(0, commit.clone())]));
-        let second = world.ask(vec![(1, commit)]);
-        let both = world.ids.iter().copied().zip(first.into_iter().chain(second));
+        let (committing, first) = timed(|| cluster.ask(vec![(0, commit.clone())]));
+        let second = cluster.ask(vec![(1, commit)]);
+        let both = cluster.ids.iter().copied().zip(first.into_iter().chain(second));
         let broadcasts = both.map(|(signer, reply)| {
             let Reply::Stepped { message, .. } = reply else { panic!("{reply:?}") };
             SignerBroadcast { signer, message }
         });
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());
-        let signing = timed(|| world.ask(vec![(0, sign)])).0;
+        let signing = timed(|| cluster.ask(vec![(0, sign)])).0;
         let alone = timed(|| bare.sign_alone(&[u8::try_from(number).unwrap(); 32], &others)).0;
-        let signed = world.sign(&custody, transfer);
-        world.confirm_payment(&custody, &request, signed);
+        let signed = cluster.sign(&wallet, transfer);
+        cluster.confirm_payment(&wallet, &request, signed);
         // The first payment is not counted, because it opens shares and fills caches.
         if number > 0 {
             let [extend, cosign, cover] = updating[..] else { panic!() };

@@ -1,13 +1,11 @@
 //! Tests which pieces of a backup rebuild a share, with random secrets and random choices of
 //! officers.
 
-#[path = "../../../eventlog/testkit/src/repetitions.rs"]
-mod repetitions;
-
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use strongroom_domain::{Bytes, key::Protocol};
+use strongroom_domain_testkit::repetitions;
 use strongroom_secrets::{
     Secret, SecretText,
     hd::{Words, WordsError},

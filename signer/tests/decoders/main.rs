@@ -15,13 +15,12 @@
 #[path = "../../fuzz/src/decoders/mod.rs"]
 mod decoders;
 mod lengths;
-#[path = "../../../eventlog/testkit/src/repetitions.rs"]
-mod repetitions;
 mod seeds;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use seeds::{is_valid, seeds_of};
+use strongroom_domain_testkit::repetitions;
 // `decoders` includes a file of this crate by its path, and that file expects `threshold` at the
 // root.
 use strongroom_signer::threshold;

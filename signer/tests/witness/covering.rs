@@ -6,8 +6,9 @@ use strongroom_domain::{
     Bytes, Rule, Timestamp,
     protocol::{Order, Reply, Work},
 };
+use strongroom_signer_testkit::LedgerExt as _;
 
-use crate::world::*;
+use crate::{home::*, steps::Steps as _};
 
 /// Checks that the log's rules allowed the order. It then fails because these tests have no token
 /// for the key.
@@ -18,25 +19,25 @@ fn goes_ahead(reply: &Reply) {
 
 #[test]
 fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
-    let mut world = World::founded();
-    let early = world.log.witnessed(2);
-    let founded = world.log.size();
-    let key = world.log.request_key(world.me);
-    let signer = world.reader();
+    let mut home = SignerHome::connected();
+    let early = home.ledger.witnessed_by(2);
+    let founded = home.ledger.size();
+    let key = home.ledger.request_key(home.me);
+    let signer = home.reader();
     let order = Order::BeginCeremony { key };
     refused(&ask(&signer, &order), Rule::SignerNotCovered);
     let covered = ask(&signer, &Order::Checkpoint { checkpoint: early.clone() });
     assert_eq!(covered, Reply::Covered { size: founded });
     refused(&ask(&signer, &order), Rule::SignerNotCovered);
-    let checkpoint = world.log.witnessed(2);
-    let size = world.log.size();
+    let checkpoint = home.ledger.witnessed_by(2);
+    let size = home.ledger.size();
     assert_eq!(ask(&signer, &Order::Checkpoint { checkpoint }), Reply::Covered { size });
     goes_ahead(&ask(&signer, &order));
     // An older checkpoint does not reduce what is covered.
     assert_eq!(ask(&signer, &Order::Checkpoint { checkpoint: early }), Reply::Covered { size });
     // A later entry needs another checkpoint.
-    let later = world.log.request_key(world.me);
-    follow(&signer, &world.log);
+    let later = home.ledger.request_key(home.me);
+    follow(&signer, &home.ledger);
     refused(&ask(&signer, &Order::BeginCeremony { key: later }), Rule::SignerNotCovered);
     goes_ahead(&ask(&signer, &order));
 }
@@ -45,11 +46,11 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
 /// key that two signers use together.
 #[test]
 fn a_key_of_more_signers_needs_more_witnesses() {
-    let mut world = World::founded();
-    let alone = world.log.request_key(world.me);
-    let shared = world.log.request_multisig(world.me);
-    let signer = world.reader();
-    ask(&signer, &Order::Checkpoint { checkpoint: world.log.witnessed(2) });
+    let mut home = SignerHome::connected();
+    let alone = home.ledger.request_key(home.me);
+    let shared = home.ledger.request_multisig(home.me);
+    let signer = home.reader();
+    ask(&signer, &Order::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
     goes_ahead(&ask(&signer, &Order::BeginCeremony { key: alone }));
     let order = Order::Step {
         work: Work::Ceremony { key: shared },
@@ -60,11 +61,11 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     };
     refused(&ask(&signer, &order), Rule::SignerNotCovered);
     // Another checkpoint brings the third cosignature.
-    let own = match ask(&signer, &world.log.cosign(0)) {
+    let own = match ask(&signer, &home.ledger.cosign(0)) {
         Reply::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
-    let checkpoint = format!("{}{own}", world.log.witnessed(1));
+    let checkpoint = format!("{}{own}", home.ledger.witnessed_by(1));
     ask(&signer, &Order::Checkpoint { checkpoint });
     let reply = ask(&signer, &order);
     assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
@@ -74,13 +75,13 @@ fn a_key_of_more_signers_needs_more_witnesses() {
 /// must be recent, but the approvals may be older.
 #[test]
 fn a_key_is_used_with_recent_cosignatures_only() {
-    let mut world = World::founded();
-    let key = world.log.request_key(world.me);
-    let signer = world.reader();
+    let mut home = SignerHome::connected();
+    let key = home.ledger.request_key(home.me);
+    let signer = home.reader();
     let order = Order::BeginCeremony { key };
     let now = Timestamp::from(SystemTime::now()).micros() / 1_000_000;
     let cover = |times: [u64; 2]| {
-        let checkpoint = world.log.witnessed_at(&times.map(seconds));
+        let checkpoint = home.ledger.witnessed_at(&times.map(seconds));
         let reply = ask(&signer, &Order::Checkpoint { checkpoint });
         assert!(matches!(reply, Reply::Covered { .. }), "{reply:?}");
     };
@@ -99,16 +100,16 @@ fn a_key_is_used_with_recent_cosignatures_only() {
 
 #[test]
 fn a_restarted_signer_needs_the_checkpoint_again() {
-    let mut world = World::founded();
-    let key = world.log.request_key(world.me);
+    let mut home = SignerHome::connected();
+    let key = home.ledger.request_key(home.me);
     let order = Order::BeginCeremony { key };
-    let checkpoint = world.log.witnessed(2);
-    let signer = world.reader();
+    let checkpoint = home.ledger.witnessed_by(2);
+    let signer = home.reader();
     let cover = Order::Checkpoint { checkpoint };
     ask(&signer, &cover);
     goes_ahead(&ask(&signer, &order));
     drop(signer);
-    let signer = world.reader();
+    let signer = home.reader();
     refused(&ask(&signer, &order), Rule::SignerNotCovered);
     ask(&signer, &cover);
     goes_ahead(&ask(&signer, &order));
@@ -116,51 +117,51 @@ fn a_restarted_signer_needs_the_checkpoint_again() {
 
 #[test]
 fn a_checkpoint_needs_enough_different_witnesses() {
-    let mut world = World::founded();
-    let key = world.log.request_key(world.me);
-    let signer = world.reader();
+    let mut home = SignerHome::connected();
+    let key = home.ledger.request_key(home.me);
+    let signer = home.reader();
     for witnesses in [0, 1] {
-        let checkpoint = world.log.witnessed(witnesses);
+        let checkpoint = home.ledger.witnessed_by(witnesses);
         refused(&ask(&signer, &Order::Checkpoint { checkpoint }), Rule::SignerCheckpoint);
     }
     // The signer's own cosignature counts as one. The same one twice counts once.
-    let own = match ask(&signer, &world.log.cosign(0)) {
+    let own = match ask(&signer, &home.ledger.cosign(0)) {
         Reply::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
-    let again = match ask(&signer, &world.log.cosign(world.log.size())) {
+    let again = match ask(&signer, &home.ledger.cosign(home.ledger.size())) {
         Reply::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
-    let bare = world.log.signed().note().to_string();
+    let bare = home.ledger.checkpoint().to_string();
     let twice = Order::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
     refused(&ask(&signer, &twice), Rule::SignerCheckpoint);
     refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
-    let enough = Order::Checkpoint { checkpoint: format!("{}{own}", world.log.witnessed(1)) };
-    assert_eq!(ask(&signer, &enough), Reply::Covered { size: world.log.size() });
+    let enough = Order::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
+    assert_eq!(ask(&signer, &enough), Reply::Covered { size: home.ledger.size() });
 }
 
 #[test]
 fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
-    let mut world = World::founded();
-    let key = world.log.request_key(world.me);
-    let signer = world.reader();
-    world.log.grow(2);
-    let checkpoint = world.log.witnessed(2);
+    let mut home = SignerHome::connected();
+    let key = home.ledger.request_key(home.me);
+    let signer = home.reader();
+    home.ledger.grow(2);
+    let checkpoint = home.ledger.witnessed_by(2);
     refused(&ask(&signer, &Order::Checkpoint { checkpoint }), Rule::SignerLogBehind);
     refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
 }
 
 #[test]
 fn a_signer_stops_when_the_witnesses_saw_another_history() {
-    let mut world = World::founded();
-    let mut other = world.log.clone();
-    world.log.grow(2);
+    let mut home = SignerHome::connected();
+    let mut other = home.ledger.clone();
+    home.ledger.grow(2);
     other.grow(2);
-    let signer = world.reader();
-    let checkpoint = other.witnessed(2);
+    let signer = home.reader();
+    let checkpoint = other.witnessed_by(2);
     corrupt(&ask(&signer, &Order::Checkpoint { checkpoint }), "fork");
-    corrupt(&ask(&signer, &world.log.cosign(0)), "fork");
-    world.log.grow(1);
-    corrupt(&push(&signer, &world.log), "fork");
+    corrupt(&ask(&signer, &home.ledger.cosign(0)), "fork");
+    home.ledger.grow(1);
+    corrupt(&push(&signer, &home.ledger), "fork");
 }

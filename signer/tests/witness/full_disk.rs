@@ -12,17 +12,18 @@ use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::{charter::TlsPublicKey, protocol::Order};
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
+use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
-use crate::world::*;
+use crate::{home::*, steps::Steps as _};
 
 /// Starts the program so that no file can grow, and sends it the orders. It must end with an error.
 /// Returns its last line.
-fn last_words(world: &World, orders: &[Order]) -> String {
-    let data = world.directory();
+fn last_words(home: &SignerHome, orders: &[Order]) -> String {
+    let data = home.directory();
     let server = TlsKey::from_seed(&[7; 32]);
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
-    fs::write(data.join("genesis"), world.genesis().to_string()).unwrap();
+    fs::write(data.join("genesis"), home.genesis().to_string()).unwrap();
     write_durably(&data.join("passphrase"), passphrase().expose(), Existing::Keep).unwrap();
     let config = "listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
     fs::write(data.join("signer.toml"), config).unwrap();
@@ -60,22 +61,24 @@ fn last_words(world: &World, orders: &[Order]) -> String {
 
 #[test]
 fn a_signer_ends_if_it_cant_write_its_journal() {
-    let world = World::founded();
-    world.reader().close().unwrap();
-    let words = last_words(&world, &[world.log.cosign(0)]);
+    let home = SignerHome::connected();
+    home.reader().close().unwrap();
+    let words = last_words(&home, &[home.ledger.cosign(0)]);
     assert!(words.contains("the journal stopped after a failed write"), "{words}");
-    cosigned(ask(&world.reader(), &world.log.cosign(0)));
+    cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
 }
 
 #[test]
 fn a_signer_ends_if_it_cant_write_its_copy_of_the_log() {
-    let mut world = World::founded();
-    world.reader().close().unwrap();
-    let known_entries = world.log.entries.len();
-    world.log.grow(1);
-    let extend =
-        Order::Extend { entries: world.log.entries[known_entries..].to_vec(), signed_head: None };
-    let words = last_words(&world, &[extend, world.log.cosign(0)]);
+    let mut home = SignerHome::connected();
+    home.reader().close().unwrap();
+    let known_entries = home.ledger.entries.len();
+    home.ledger.grow(1);
+    let extend = Order::Extend {
+        entries: home.ledger.wire_entries()[known_entries..].to_vec(),
+        signed_head: None,
+    };
+    let words = last_words(&home, &[extend, home.ledger.cosign(0)]);
     assert!(words.contains("the log copy stopped after a failed write"), "{words}");
-    cosigned(ask(&world.reader(), &world.log.cosign(0)));
+    cosigned(ask(&home.reader(), &home.ledger.cosign(0)));
 }

@@ -8,13 +8,13 @@
     reason = "tests: a panic is how they speak"
 )]
 
+mod cold;
 mod cosigning;
 mod covering;
-#[path = "../../../tests/fixtures/src/founding.rs"]
-mod founding;
 mod full_disk;
+mod home;
 mod resuming;
 mod snapshots;
+mod steps;
 mod unreadable;
 mod visits;
-mod world;

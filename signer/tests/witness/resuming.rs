@@ -10,202 +10,210 @@ use strongroom_domain::{
     charter::LogResumed,
     protocol::{Order, Reply},
 };
+use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{
     consumption::{Consumptions, Record},
     journal::Journal,
     resumption::{ResumeError, resume},
 };
+use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
-use crate::world::*;
+use crate::{home::*, steps::Steps as _};
 
 /// A signer has read and cosigned the whole log, and stopped. Then the server was restored from a
 /// backup that lacks the last three entries. Returns the restored log, and the certificate to
 /// resume it.
-fn restored() -> (World, Log, LogResumed) {
-    let mut world = World::founded();
-    world.log.grow(2);
-    let from = world.log.size();
-    let old = world.log.clone();
-    world.log.grow(3);
-    let signer = world.reader();
-    cosigned(ask(&signer, &world.log.cosign(0)));
+fn restored() -> (SignerHome, TestLedger, LogResumed) {
+    let mut home = SignerHome::connected();
+    home.ledger.grow(2);
+    let from = home.ledger.size();
+    let old = home.ledger.clone();
+    home.ledger.grow(3);
+    let signer = home.reader();
+    cosigned(ask(&signer, &home.ledger.cosign(0)));
     signer.close().unwrap();
-    let certificate = world.log.certificate(from, world.log.state.head);
-    (world, old, certificate)
+    let certificate = home.ledger.rollback(from, home.ledger.state.head);
+    (home, old, certificate)
 }
 
-fn resumed(world: &World, certificate: &LogResumed) -> Result<u64, ResumeError> {
-    resume(world.directory(), world.genesis(), certificate)
+fn resumed(home: &SignerHome, certificate: &LogResumed) -> Result<u64, ResumeError> {
+    resume(home.directory(), home.genesis(), certificate)
 }
 
 #[test]
 fn a_rolled_back_log_is_followed_only_with_a_certificate() {
-    let (world, mut log, certificate) = restored();
-    log.grow(2);
-    let signer = world.try_open().unwrap();
-    let fork =
-        Order::Extend { entries: log.entries[log.entries.len() - 2..].to_vec(), signed_head: None };
+    let (home, mut ledger, certificate) = restored();
+    ledger.grow(2);
+    let signer = home.try_open().unwrap();
+    let fork = Order::Extend {
+        entries: ledger.wire_entries()[ledger.entries.len() - 2..].to_vec(),
+        signed_head: None,
+    };
     refused(&ask(&signer, &fork), Rule::SignerLogFork);
-    assert_eq!(ask(&signer, &log.cosign(0)), Reply::WitnessConflict { size: world.log.size() });
+    assert_eq!(
+        ask(&signer, &ledger.cosign(0)),
+        Reply::WitnessConflict { size: home.ledger.size() }
+    );
     // The certificate can't be applied while the signer runs.
-    assert!(matches!(resumed(&world, &certificate), Err(ResumeError::Journal(_))));
+    assert!(matches!(resumed(&home, &certificate), Err(ResumeError::Journal(_))));
 }
 
 #[test]
 fn a_log_resumes_where_its_quorum_decided() {
-    let (world, mut log, certificate) = restored();
-    assert!(resumed(&world, &certificate).unwrap() > 0);
+    let (home, mut ledger, certificate) = restored();
+    assert!(resumed(&home, &certificate).unwrap() > 0);
     assert_eq!(
-        resumed(&world, &certificate).unwrap(),
+        resumed(&home, &certificate).unwrap(),
         0,
         "the same certificate again changes nothing"
     );
-    let signer = world.try_open().unwrap();
-    assert_eq!(head(&signer), log.state.head);
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), ledger.state.head);
     // The resumption itself must be the next entry.
-    refused(&push(&signer, &world.log), Rule::LogResumption);
-    let mut other = log.clone();
+    refused(&push(&signer, &home.ledger), Rule::LogResumption);
+    let mut other = ledger.clone();
     other.grow(1);
     refused(&push(&signer, &other), Rule::LogResumption);
-    refused(&ask(&signer, &log.cosign(0)), Rule::SignerLogBehind);
-    log.run(Command::ResumeLog(certificate));
-    let key = log.request_key(world.me);
-    follow(&signer, &log);
-    cosigned(ask(&signer, &log.cosign(0)));
+    refused(&ask(&signer, &ledger.cosign(0)), Rule::SignerLogBehind);
+    ledger.run(Command::ResumeLog(certificate));
+    let key = ledger.request_key(home.me);
+    follow(&signer, &ledger);
+    cosigned(ask(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history don't count, because the log's name has changed.
-    let given_up = world.log.witnessed(2);
+    let given_up = home.ledger.witnessed_by(2);
     refused(&ask(&signer, &Order::Checkpoint { checkpoint: given_up }), Rule::SignerCheckpoint);
     refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
-    let covered = ask(&signer, &Order::Checkpoint { checkpoint: log.witnessed(2) });
-    assert_eq!(covered, Reply::Covered { size: log.size() });
+    let covered = ask(&signer, &Order::Checkpoint { checkpoint: ledger.witnessed_by(2) });
+    assert_eq!(covered, Reply::Covered { size: ledger.size() });
     drop(signer);
-    let signer = world.reader_of(&log);
-    let size = log.size();
-    assert_eq!(ask(&signer, &log.cosign(0)), Reply::WitnessConflict { size });
+    let signer = home.reader_of(&ledger);
+    let size = ledger.size();
+    assert_eq!(ask(&signer, &ledger.cosign(0)), Reply::WitnessConflict { size });
 }
 
 #[test]
 fn a_second_resumption_follows_the_first() {
-    let (world, mut log, certificate) = restored();
-    resumed(&world, &certificate).unwrap();
-    log.run(Command::ResumeLog(certificate.clone()));
-    log.grow(1);
-    let from = log.size();
-    let mut given_up = log.clone();
+    let (home, mut ledger, certificate) = restored();
+    resumed(&home, &certificate).unwrap();
+    ledger.run(Command::ResumeLog(certificate.clone()));
+    ledger.grow(1);
+    let from = ledger.size();
+    let mut given_up = ledger.clone();
     given_up.grow(2);
-    let signer = world.reader_of(&given_up);
+    let signer = home.reader_of(&given_up);
     cosigned(ask(&signer, &given_up.cosign(0)));
     signer.close().unwrap();
     drop(signer);
     assert!(
-        matches!(resumed(&world, &certificate), Ok(0)),
+        matches!(resumed(&home, &certificate), Ok(0)),
         "the first resumption is already recorded"
     );
-    let second = given_up.certificate(from, given_up.state.head);
-    assert!(resumed(&world, &second).unwrap() > 0);
-    let mut log = given_up.rewound(from);
-    let signer = world.try_open().unwrap();
-    assert_eq!(head(&signer), log.state.head);
-    log.run(Command::ResumeLog(second));
-    follow(&signer, &log);
-    cosigned(ask(&signer, &log.cosign(0)));
-    let origin = log.state.charter.in_force().unwrap().origin();
+    let second = given_up.rollback(from, given_up.state.head);
+    assert!(resumed(&home, &second).unwrap() > 0);
+    let mut ledger = given_up.rewound(from);
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), ledger.state.head);
+    ledger.run(Command::ResumeLog(second));
+    follow(&signer, &ledger);
+    cosigned(ask(&signer, &ledger.cosign(0)));
+    let origin = ledger.state.charter.in_force().unwrap().origin();
     assert!(origin.ends_with("/2"), "{origin}");
 }
 
 #[test]
 fn the_number_of_an_abandoned_resumption_is_not_reused() {
-    let (world, log, certificate) = restored();
-    resumed(&world, &certificate).unwrap();
-    let mut second = log.clone();
+    let (home, ledger, certificate) = restored();
+    resumed(&home, &certificate).unwrap();
+    let mut second = ledger.clone();
     second.run(Command::ResumeLog(certificate));
     second.grow(1);
-    drop(world.reader_of(&second));
+    drop(home.reader_of(&second));
     // Resumes before the first resumption, so the log there has no record of one.
-    let from = log.size() - 1;
-    let again = log.certificate(from, second.state.head);
-    assert!(matches!(resumed(&world, &again), Err(ResumeError::Number { number: 1, last: 1 })));
-    let next = log.numbered(2, from, second.state.head);
-    assert!(resumed(&world, &next).unwrap() > 0);
-    let mut log = log.rewound(from);
-    log.run(Command::ResumeLog(next));
-    let signer = world.reader_of(&log);
-    cosigned(ask(&signer, &log.cosign(0)));
+    let from = ledger.size() - 1;
+    let again = ledger.rollback(from, second.state.head);
+    assert!(matches!(resumed(&home, &again), Err(ResumeError::Number { number: 1, last: 1 })));
+    let next = ledger.numbered_rollback(2, from, second.state.head);
+    assert!(resumed(&home, &next).unwrap() > 0);
+    let mut ledger = ledger.rewound(from);
+    ledger.run(Command::ResumeLog(next));
+    let signer = home.reader_of(&ledger);
+    cosigned(ask(&signer, &ledger.cosign(0)));
 }
 
 #[test]
 fn a_forged_certificate_changes_nothing() {
-    let (world, log, certificate) = restored();
-    let before = fs::read(world.copy()).unwrap();
+    let (home, ledger, certificate) = restored();
+    let before = fs::read(home.copy()).unwrap();
     let check_refused = |change: &dyn Fn(&mut LogResumed)| {
         let mut forged = certificate.clone();
         change(&mut forged);
-        assert!(resumed(&world, &forged).is_err(), "{forged:?}");
+        assert!(resumed(&home, &forged).is_err(), "{forged:?}");
     };
     check_refused(&|c| drop(c.signatures.pop()));
     check_refused(&|c| c.signatures[1] = c.signatures[0].clone());
     check_refused(&|c| c.resumption.number = 2);
     check_refused(&|c| c.resumption.abandoned.position = Position::LAST);
     check_refused(&|c| c.resumption.from.leaf = Digest([1; 32]));
-    let end = world.log.state.head;
+    let end = home.ledger.state.head;
     let ahead = Head { position: Position::LAST, leaf: Digest([3; 32]) };
     let cases = [
         // The signer has more entries than the quorum knew of.
-        world.log.certificate(log.size(), world.log.heads[world.log.heads.len() - 2]),
+        home.ledger
+            .rollback(ledger.size(), home.ledger.history[home.ledger.history.len() - 2].head),
         // The signer has another entry at that position.
-        world.log.certificate(log.size(), Head { leaf: Digest([3; 32]), ..end }),
+        home.ledger.rollback(ledger.size(), Head { leaf: Digest([3; 32]), ..end }),
     ];
     for signed in cases {
-        let error = resumed(&world, &signed).unwrap_err();
+        let error = resumed(&home, &signed).unwrap_err();
         assert!(matches!(error, ResumeError::Further(_)), "{error}");
     }
-    let mut other = log.clone();
+    let mut other = ledger.clone();
     other.grow(1);
-    let stranger = other.certificate(other.size(), ahead);
-    assert!(matches!(resumed(&world, &stranger), Err(ResumeError::Unknown(_))));
-    let elsewhere = resume(world.directory(), Digest([1; 32]), &certificate);
+    let stranger = other.rollback(other.size(), ahead);
+    assert!(matches!(resumed(&home, &stranger), Err(ResumeError::Unknown(_))));
+    let elsewhere = resume(home.directory(), Digest([1; 32]), &certificate);
     assert!(matches!(elsewhere, Err(ResumeError::Genesis { .. })));
-    assert_eq!(fs::read(world.copy()).unwrap(), before);
-    assert_eq!(head(&world.try_open().unwrap()), end);
+    assert_eq!(fs::read(home.copy()).unwrap(), before);
+    assert_eq!(head(&home.try_open().unwrap()), end);
 }
 
 #[test]
 fn a_resumption_that_crashed_is_completed_at_the_start() {
-    let (world, mut log, certificate) = restored();
-    let whole = fs::read(world.copy()).unwrap();
-    resumed(&world, &certificate).unwrap();
-    let cut = fs::read(world.copy()).unwrap();
+    let (home, mut ledger, certificate) = restored();
+    let whole = fs::read(home.copy()).unwrap();
+    resumed(&home, &certificate).unwrap();
+    let cut = fs::read(home.copy()).unwrap();
     assert!(whole.starts_with(&cut) && whole.len() > cut.len());
     // The journal has the certificate, but the copy of the log was not cut yet.
-    fs::write(world.copy(), &whole).unwrap();
-    let signer = world.try_open().unwrap();
-    assert_eq!(head(&signer), log.state.head);
-    assert_eq!(fs::read(world.copy()).unwrap(), cut);
+    fs::write(home.copy(), &whole).unwrap();
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), ledger.state.head);
+    assert_eq!(fs::read(home.copy()).unwrap(), cut);
     // The process was killed after it stored the resumption's entry, and before the journal
     // recorded the new head.
-    log.run(Command::ResumeLog(certificate.clone()));
-    follow(&signer, &log);
+    ledger.run(Command::ResumeLog(certificate.clone()));
+    follow(&signer, &ledger);
     drop(signer);
-    let last = log.entries.last().unwrap();
+    let last = ledger.wire_entries().pop().unwrap();
     let mut further = cut.clone();
     further.extend_from_slice(format!("{}\n{}\n", last.entry, last.payload).as_bytes());
-    fs::write(world.copy(), &further).unwrap();
-    let signer = world.try_open().unwrap();
-    assert_eq!(head(&signer), log.state.head);
-    assert_eq!(fs::read(world.copy()).unwrap(), further);
+    fs::write(home.copy(), &further).unwrap();
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), ledger.state.head);
+    assert_eq!(fs::read(home.copy()).unwrap(), further);
 }
 
 #[test]
 fn abstentions_survive_a_resumption() {
-    let (world, _, certificate) = restored();
-    let journal = world.directory().join("journal");
+    let (home, _, certificate) = restored();
+    let journal = home.directory().join("journal");
     let transfer = TransferId(Uuid::from_u128(7));
     let consumptions = Consumptions::open(&journal).unwrap();
     consumptions.abstain(transfer).unwrap();
     drop(consumptions);
-    resumed(&world, &certificate).unwrap();
-    world.try_open().unwrap();
+    resumed(&home, &certificate).unwrap();
+    home.try_open().unwrap();
     Consumptions::open(&journal).unwrap().abstain(transfer).unwrap();
     let records = Journal::open::<Record>(&journal).unwrap().records;
     let is_abstention =
@@ -219,34 +227,37 @@ fn abstentions_survive_a_resumption() {
 
 #[test]
 fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
-    let mut world = World::founded();
-    world.log.grow(2);
-    let signer = world.reader();
-    cosigned(ask(&signer, &world.log.cosign(0)));
+    let mut home = SignerHome::connected();
+    home.ledger.grow(2);
+    let signer = home.reader();
+    cosigned(ask(&signer, &home.ledger.cosign(0)));
     let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
-    let certificate = world.log.certificate(world.log.size(), gone);
-    world.log.run(Command::ResumeLog(certificate));
-    follow(&signer, &world.log);
-    cosigned(ask(&signer, &world.log.cosign(0)));
+    let certificate = home.ledger.rollback(home.ledger.size(), gone);
+    home.ledger.run(Command::ResumeLog(certificate));
+    follow(&signer, &home.ledger);
+    cosigned(ask(&signer, &home.ledger.cosign(0)));
 }
 
 #[test]
 fn the_number_of_a_resumption_from_the_log_is_not_reused() {
-    let mut world = World::founded();
-    world.log.grow(2);
-    drop(world.reader());
-    let before = world.log.size() - 1;
-    let end = world.log.size();
+    let mut home = SignerHome::connected();
+    home.ledger.grow(2);
+    drop(home.reader());
+    let before = home.ledger.size() - 1;
+    let end = home.ledger.size();
     let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
-    world.log.run(Command::ResumeLog(world.log.certificate(end, gone)));
-    world.log.grow(1);
-    let signer = world.reader();
-    cosigned(ask(&signer, &world.log.cosign(0)));
+    home.ledger.run(Command::ResumeLog(home.ledger.rollback(end, gone)));
+    home.ledger.grow(1);
+    let signer = home.reader();
+    cosigned(ask(&signer, &home.ledger.cosign(0)));
     drop(signer);
     // The resumed log has no record of a resumption. Its next number would be 1, under which this
     // signer has already cosigned another history.
-    let again = world.log.numbered(1, before, world.log.state.head);
-    let error = resumed(&world, &again).unwrap_err();
+    let again = home.ledger.numbered_rollback(1, before, home.ledger.state.head);
+    let error = resumed(&home, &again).unwrap_err();
     assert!(matches!(error, ResumeError::Number { number: 1, last: 1 }), "{error}");
-    assert!(resumed(&world, &world.log.numbered(2, before, world.log.state.head)).unwrap() > 0);
+    assert!(
+        resumed(&home, &home.ledger.numbered_rollback(2, before, home.ledger.state.head)).unwrap()
+            > 0
+    );
 }

@@ -5,74 +5,76 @@
 use std::{fs, path::PathBuf};
 
 use strongroom_domain::Command;
+use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{resumption::resume, snapshot};
+use strongroom_signer_testkit::LedgerExt as _;
 
-use crate::world::*;
+use crate::{home::*, steps::Steps as _};
 
-fn file(world: &World) -> PathBuf {
-    world.directory().join("snapshot")
+fn file(home: &SignerHome) -> PathBuf {
+    home.directory().join("snapshot")
 }
 
-/// A stopped signer that has read all of `log` and written a snapshot.
-fn stop(world: &World, log: &Log) {
-    world.reader_of(log).close().unwrap();
-    snapshot::write(world.directory(), &world.sealer(), &world.follower()).unwrap();
+/// A stopped signer that has read all of `ledger` and written a snapshot.
+fn stop(home: &SignerHome, ledger: &TestLedger) {
+    home.reader_of(ledger).close().unwrap();
+    snapshot::write(home.directory(), &home.sealer(), &home.follower()).unwrap();
 }
 
-fn stopped() -> World {
-    let mut world = World::founded();
-    world.log.grow(3);
-    stop(&world, &world.log);
-    world
+fn stopped() -> SignerHome {
+    let mut home = SignerHome::connected();
+    home.ledger.grow(3);
+    stop(&home, &home.ledger);
+    home
 }
 
 #[test]
 fn a_signer_applies_only_the_entries_after_its_snapshot() {
-    let mut world = stopped();
-    assert_eq!(world.follower().applied(), 0);
-    world.log.grow(2);
-    let signer = world.reader();
-    cosigned(ask(&signer, &world.log.cosign(0)));
+    let mut home = stopped();
+    assert_eq!(home.follower().applied(), 0);
+    home.ledger.grow(2);
+    let signer = home.reader();
+    cosigned(ask(&signer, &home.ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
-    assert_eq!(world.follower().applied(), 2);
+    assert_eq!(home.follower().applied(), 2);
 }
 
 #[test]
 fn a_snapshot_that_the_signer_did_not_write_is_ignored() {
-    let world = stopped();
-    let own = fs::read(file(&world)).unwrap();
+    let home = stopped();
+    let own = fs::read(file(&home)).unwrap();
     let mut changed = own.clone();
     changed[own.len() / 3] ^= 1;
     let foreign = fs::read(file(&stopped())).unwrap();
     let cut = own[..own.len() - 1].to_vec();
     for (what, bytes) in [("changed", changed), ("foreign", foreign), ("cut", cut)] {
-        fs::write(file(&world), bytes).unwrap();
-        assert_eq!(world.follower().applied(), world.log.size(), "{what}");
+        fs::write(file(&home), bytes).unwrap();
+        assert_eq!(home.follower().applied(), home.ledger.size(), "{what}");
     }
-    let context = format!("signer:{}/log:{}", world.me, world.genesis());
+    let context = format!("signer:{}/log:{}", home.me, home.genesis());
     let older = |out: &mut dyn std::io::Write| out.write_all(br#"{"state":{}}"#);
-    world.sealer().write_snapshot(&file(&world), &context, older).unwrap();
-    assert_eq!(world.follower().applied(), world.log.size(), "in an older format");
-    fs::write(file(&world), own).unwrap();
-    assert_eq!(world.follower().applied(), 0);
+    home.sealer().write_snapshot(&file(&home), &context, older).unwrap();
+    assert_eq!(home.follower().applied(), home.ledger.size(), "in an older format");
+    fs::write(file(&home), own).unwrap();
+    assert_eq!(home.follower().applied(), 0);
 }
 
 #[test]
 fn a_snapshot_of_entries_that_a_quorum_gave_up_is_ignored() {
-    let mut world = World::founded();
-    world.log.grow(2);
-    let mut log = world.log.clone();
-    world.log.grow(3);
-    stop(&world, &world.log);
-    let certificate = world.log.certificate(log.size(), world.log.state.head);
-    resume(world.directory(), world.genesis(), &certificate).unwrap();
-    assert_eq!(world.follower().applied(), log.size(), "it is newer than the copy");
-    log.run(Command::ResumeLog(certificate));
-    log.grow(4);
-    let signer = world.reader_of(&log);
-    cosigned(ask(&signer, &log.cosign(0)));
+    let mut home = SignerHome::connected();
+    home.ledger.grow(2);
+    let mut ledger = home.ledger.clone();
+    home.ledger.grow(3);
+    stop(&home, &home.ledger);
+    let certificate = home.ledger.rollback(ledger.size(), home.ledger.state.head);
+    resume(home.directory(), home.genesis(), &certificate).unwrap();
+    assert_eq!(home.follower().applied(), ledger.size(), "it is newer than the copy");
+    ledger.run(Command::ResumeLog(certificate));
+    ledger.grow(4);
+    let signer = home.reader_of(&ledger);
+    cosigned(ask(&signer, &ledger.cosign(0)));
     signer.close().unwrap();
     drop(signer);
-    assert_eq!(world.follower().applied(), log.size(), "the copy has other entries there");
+    assert_eq!(home.follower().applied(), ledger.size(), "the copy has other entries there");
 }

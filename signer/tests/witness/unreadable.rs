@@ -2,30 +2,31 @@
 //! the signer reports its own version as the problem, and not a fork.
 
 use strongroom_domain::Rule;
+use strongroom_signer_testkit::LedgerExt as _;
 
-use crate::world::*;
+use crate::{home::*, steps::Steps as _};
 
 #[test]
 fn what_only_a_newer_build_knows_is_no_fork() {
-    let mut world = World::founded();
-    let signer = world.reader();
-    let founded = world.log.clone();
-    world.log.grow(1);
-    let payload = &world.log.entries.last().unwrap().payload;
+    let mut home = SignerHome::connected();
+    let signer = home.reader();
+    let founded = home.ledger.clone();
+    home.ledger.grow(1);
+    let payload = home.ledger.wire_entries().pop().unwrap().payload;
     for (current, newer) in [
         ("\"open-account\"", "\"open-office\""),
         ("\"account.opened\"", "\"account.painted\""),
         ("[\"account-", "[\"office-"),
     ] {
         let changed = payload.replacen(current, newer, 1);
-        assert_ne!(changed, *payload);
-        let mut log = founded.clone();
-        log.write(changed.clone());
-        refused(&push(&signer, &log), Rule::SignerVersion);
+        assert_ne!(changed, payload);
+        let mut ledger = founded.clone();
+        ledger.force_payload(changed.clone().into_bytes());
+        refused(&push(&signer, &ledger), Rule::SignerVersion);
         // The entry has the hash of another payload.
-        let mut log = world.log.clone();
-        log.entries.last_mut().unwrap().payload = changed;
-        refused(&push(&signer, &log), Rule::SignerLogFork);
+        let mut ledger = home.ledger.clone();
+        ledger.entries.last_mut().unwrap().payload = changed.into_bytes();
+        refused(&push(&signer, &ledger), Rule::SignerLogFork);
     }
-    follow(&signer, &world.log);
+    follow(&signer, &home.ledger);
 }

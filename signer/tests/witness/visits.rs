@@ -2,20 +2,24 @@
 
 use std::fs;
 
-use ed25519_dalek::SigningKey;
 use strongroom_chains::bitcoin::{
     Chain,
     multisig::{Partial, Places, UnsignedTx},
 };
 use strongroom_domain::{
     Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, Rule, Timestamp, TransferId,
-    charter::PeopleChange,
+    charter::{PeopleChange, Role},
     freeze::{self, FreezeScope},
     policy::{Delay, Demand, LimitPer, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{Order, Reply, Work},
     signer::{Quarantined, Visited},
     wallet::Coin,
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::{person, rule},
+    names::{ANN, BEN, KEY_CUSTODIANS, MAKER, OLA, label},
 };
 use strongroom_signer::{
     order::{Signer, VisitError, Visitors},
@@ -25,13 +29,11 @@ use strongroom_signer::{
         screen::Screen,
     },
 };
+use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::MAX_BODY;
 use uuid::Uuid;
 
-use crate::{
-    founding::{approver, label, rule},
-    world::*,
-};
+use crate::{cold, home::*, steps::Steps as _};
 
 /// What custodians type to let the payment be signed: its amount and its fee.
 const SIGN: &str = "0.00410000 LTC\n";
@@ -43,15 +45,15 @@ const VALID_S: u64 = 86_400;
 const EXPIRED_S: u64 = 60;
 
 /// The two custodians who approve nothing.
-const TWO: [PersonId; 2] = [CUSTODIANS[0], CUSTODIANS[1]];
+const TWO: [PersonId; 2] = KEY_CUSTODIANS;
 
 /// A medium with the whole log, and a checkpoint that both witnesses cosigned now.
-fn whole(log: &Log) -> String {
-    with(log, &log.witnessed(2))
+fn whole(ledger: &TestLedger) -> String {
+    with(ledger, &ledger.witnessed_by(2))
 }
 
-fn with(log: &Log, checkpoint: &str) -> String {
-    let entries = log.entries.clone();
+fn with(ledger: &TestLedger, checkpoint: &str) -> String {
+    let entries = ledger.wire_entries();
     let checkpoint = Order::Checkpoint { checkpoint: checkpoint.to_owned() };
     lines(&[Order::Extend { entries, signed_head: None }, checkpoint])
 }
@@ -62,21 +64,21 @@ fn lines(orders: &[Order]) -> String {
 
 /// These custodians bring the whole log and type this. Returns the answers and the screen's text.
 fn visit(
-    world: &World,
+    home: &SignerHome,
     custodians: [PersonId; 2],
     typed: &str,
 ) -> (Result<Visited, VisitError>, String) {
-    bring(world, &whole(&world.log), custodians, typed)
+    bring(home, &whole(&home.ledger), custodians, typed)
 }
 
 /// Like [`visit`], with any medium.
 fn bring(
-    world: &World,
+    home: &SignerHome,
     medium: &str,
     custodians: [PersonId; 2],
     typed: &str,
 ) -> (Result<Visited, VisitError>, String) {
-    let signer = world.try_open().unwrap();
+    let signer = home.try_open().unwrap();
     medium::read(&signer, medium.as_bytes()).unwrap();
     let visited = finish(&signer, custodians, typed);
     signer.close().unwrap();
@@ -118,31 +120,31 @@ fn answer(visited: &Visited, work: Work, round: u16) -> Reply {
 }
 
 /// Makes the key in three visits, and puts money into its wallet.
-fn funded() -> (World, KeyId, (Coin, Bytes)) {
-    let mut world = World::offline();
-    let key = cold::request(&mut world.log, world.me);
+fn funded() -> (SignerHome, KeyId, (Coin, Bytes)) {
+    let mut home = SignerHome::offline();
+    let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
-        let visited = visit(&world, TWO, "").0.unwrap();
+        let visited = visit(&home, TWO, "").0.unwrap();
         let reply = answer(&visited, Work::Ceremony { key }, round);
-        world.log.run(Command::RecordVisit(visited));
-        cold::record(&mut world.log, key, world.me, &reply);
+        home.ledger.run(Command::RecordVisit(visited));
+        cold::record(&mut home.ledger, key, home.me, &reply);
     }
-    let visited = visit(&world, TWO, "").0.unwrap();
+    let visited = visit(&home, TWO, "").0.unwrap();
     let Reply::Signatures { signatures } = answer(&visited, Work::Proof { key, epoch: 1 }, 1)
     else {
         panic!("no proof")
     };
-    world.log.run(Command::RecordVisit(visited));
-    let coin = cold::fund(&mut world.log, key, &signatures[0]);
-    (world, key, coin)
+    home.ledger.run(Command::RecordVisit(visited));
+    let coin = cold::fund(&mut home.ledger, key, &signatures[0]);
+    (home, key, coin)
 }
 
 /// A cold wallet with a payment that waits for this signer. It was approved for `valid_s` seconds.
-fn paying(valid_s: u64) -> (World, TransferId) {
-    let (mut world, key, coin) = funded();
-    let intent = cold::approved(&mut world.log, valid_s);
-    let transfer = cold::pay(&mut world.log, key, world.me, &coin, &intent);
-    (world, transfer)
+fn paying(valid_s: u64) -> (SignerHome, TransferId) {
+    let (mut home, key, coin) = funded();
+    let intent = cold::approved(&mut home.ledger, valid_s);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
+    (home, transfer)
 }
 
 fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
@@ -153,48 +155,48 @@ fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
 }
 
 /// Adds a rule to the policy.
-fn tighten(log: &mut Log, demand: impl Into<Demand>) {
-    let mut policy = log.state.charter.in_force().unwrap().policy.clone();
+fn tighten(ledger: &mut TestLedger, demand: impl Into<Demand>) {
+    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy.rules.push(rule("added", demand));
-    log.run(Command::TightenPolicy { policy, person: OFFICER });
+    ledger.run(Command::TightenPolicy { policy, person: OLA });
 }
 
 /// Lets the quorum agree to a change.
-fn agree(log: &mut Log, subject: Subject) {
+fn agree(ledger: &mut TestLedger, subject: Subject) {
     let proposal = ProposalId(Uuid::now_v7());
     let maker = MAKER;
-    let expires_at = log.time.plus_seconds(3_600);
-    log.run(Command::Propose { proposal, subject, maker, expires_at });
-    log.approve(proposal);
+    let expires_at = ledger.now.plus_seconds(3_600);
+    ledger.run(Command::Propose { proposal, subject, maker, expires_at });
+    ledger.approve(proposal, &[ANN, BEN]);
 }
 
 /// It also generates the key without a network.
 #[test]
 fn an_offline_signer_signs_what_its_own_log_approves() {
-    let (world, transfer) = paying(VALID_S);
-    let (visited, screen) = visit(&world, TWO, SIGN);
+    let (home, transfer) = paying(VALID_S);
+    let (visited, screen) = visit(&home, TWO, SIGN);
     let visited = visited.unwrap();
     for expected in ["PAY           0.00400000 LTC", "Known as:     known", "Fee:          0.0001"]
     {
         assert!(screen.contains(expected), "{screen}");
     }
-    let state = &world.log.state;
+    let state = &home.ledger.state;
     let attempts = state.transfers[&transfer].attempts().unwrap();
     let places = Places::of_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
     let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&visited, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
-    let partial = Partial { place: places.signers[&world.me], signatures };
+    let partial = Partial { place: places.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
 }
 
 #[test]
 fn lost_answers_are_given_again_at_the_next_visit() {
-    let (world, transfer) = paying(VALID_S);
-    let lost = visit(&world, TWO, SIGN).0.unwrap();
-    let again = visit(&world, TWO, SIGN).0.unwrap();
+    let (home, transfer) = paying(VALID_S);
+    let lost = visit(&home, TWO, SIGN).0.unwrap();
+    let again = visit(&home, TWO, SIGN).0.unwrap();
     assert_eq!(again.number, lost.number + 1);
     assert!(signatures(&lost, transfer).is_some());
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
@@ -203,10 +205,10 @@ fn lost_answers_are_given_again_at_the_next_visit() {
 /// A payment that they leave waits for another visit.
 #[test]
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
-    let (world, transfer) = paying(VALID_S);
-    let left = visit(&world, TWO, "0.00400000 LTC\n\n").0.unwrap();
+    let (home, transfer) = paying(VALID_S);
+    let left = visit(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.answer(&Order::SignAlone { transfer, attempt: 1 }), None);
-    let refused = visit(&world, TWO, "no nobody knows this payment\n").0.unwrap();
+    let refused = visit(&home, TWO, "no nobody knows this payment\n").0.unwrap();
     let reply = refused.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(
@@ -220,19 +222,19 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 
 #[test]
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
-    let (world, transfer) = paying(VALID_S);
-    let visited = visit(&world, [CUSTODIANS[0], CUSTODIANS[2]], "").0.unwrap();
+    let (home, transfer) = paying(VALID_S);
+    let visited = visit(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, Rule::CustodianApproved);
-    let key = world.log.state.transfers[&transfer].attempts().unwrap().current.key;
+    let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
     assert_eq!(visited.answer(&Order::Probe { key }), Some(&Reply::Usable));
 }
 
 #[test]
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
-    let (world, transfer) = paying(EXPIRED_S);
-    let visited = visit(&world, TWO, SIGN).0.unwrap();
+    let (home, transfer) = paying(EXPIRED_S);
+    let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, Rule::SignerExpired);
@@ -242,14 +244,14 @@ fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
 
 #[test]
 fn a_freeze_after_the_approval_is_shown_and_obeyed() {
-    let (mut world, transfer) = paying(VALID_S);
+    let (mut home, transfer) = paying(VALID_S);
     let freeze = FreezeId(Uuid::now_v7());
     let scope = FreezeScope::Everything;
     let reason = "a laptop was stolen".to_owned();
-    world.log.run(Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason }));
-    let told = changes(&Rules::of(&world.log.state), &world.log.state);
+    home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    let told = changes(&Rules::of(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
-    let visited = visit(&world, TWO, SIGN).0.unwrap();
+    let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, Rule::Frozen);
@@ -257,11 +259,11 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
 
 #[test]
 fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
-    let (mut world, transfer) = paying(VALID_S);
+    let (mut home, transfer) = paying(VALID_S);
     // Returns what the custodians read, and the rule by which the payment is refused.
-    let refused = |world: &World| {
-        let signer = world.try_open().unwrap();
-        medium::read(&signer, whole(&world.log).as_bytes()).unwrap();
+    let refused = |home: &SignerHome| {
+        let signer = home.try_open().unwrap();
+        medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
         let shown = signer.changes().unwrap().join("\n");
         let visited = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
@@ -269,17 +271,17 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
         (shown, refusal.rule)
     };
-    tighten(&mut world.log, Delay { seconds: 1_800 });
-    let (shown, rule) = refused(&world);
+    tighten(&mut home.ledger, Delay { seconds: 1_800 });
+    let (shown, rule) = refused(&home);
     assert!(shown.contains("policy 2 is in force"), "{shown}");
     assert_eq!(rule, Rule::TimeLock);
     // Somebody takes the place of one of the two who approved the payment.
-    let gone = CUSTODIANS[2];
-    let other = approver(PersonId(Uuid::now_v7()), &SigningKey::from_bytes(&[81; 32]));
+    let gone = ANN;
+    let other = person(PersonId(Uuid::now_v7()), &[Role::Approver], &["board"]);
     for change in [PeopleChange::Enrol(other), PeopleChange::Remove { person: gone }] {
-        agree(&mut world.log, Subject::People(change));
+        agree(&mut home.ledger, Subject::People(change));
     }
-    let (shown, rule) = refused(&world);
+    let (shown, rule) = refused(&home);
     assert!(shown.contains(&format!("{gone} is not an approver any more")), "{shown}");
     assert_eq!(rule, Rule::SignerQuorum);
 }
@@ -287,64 +289,64 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
 /// Some machines have no battery for their clock.
 #[test]
 fn a_machine_that_believes_it_is_1970_signs_nothing() {
-    let (world, transfer) = paying(VALID_S);
-    let signer = world.open_at(|| Timestamp::EPOCH).unwrap();
-    let error = medium::read(&signer, whole(&world.log).as_bytes()).unwrap_err();
+    let (home, transfer) = paying(VALID_S);
+    let signer = home.open_at(|| Timestamp::EPOCH).unwrap();
+    let error = medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.rule, Rule::SignerClock);
     refused_by(finish(&signer, TWO, SIGN).0, Rule::SignerClock);
     drop(signer);
-    let visited = visit(&world, TWO, SIGN).0.unwrap();
+    let visited = visit(&home, TWO, SIGN).0.unwrap();
     assert!(signatures(&visited, transfer).is_some());
 }
 
 #[test]
 fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
-    let world = World::offline();
-    let signer = world.open_at(mistyped_date).unwrap();
-    medium::read(&signer, whole(&world.log).as_bytes()).unwrap();
+    let home = SignerHome::offline();
+    let signer = home.open_at(mistyped_date).unwrap();
+    medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     refused_by(finish(&signer, TWO, "").0, Rule::SignerCheckpointStale);
     signer.close().unwrap();
     drop(signer);
-    visit(&world, TWO, "").0.unwrap();
+    visit(&home, TWO, "").0.unwrap();
 }
 
 /// The journal keeps the mistyped date, so the signer reads it at every start.
 /// The signer still doesn't trust the dates of late requests.
 #[test]
 fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
-    let (mut world, key, coin) = funded();
+    let (mut home, key, coin) = funded();
     let max = VelocityLimit::Count { transfers: 1 };
-    tighten(&mut world.log, Velocity { window_s: 3_600, per: LimitPer::Wallet, max });
+    tighten(&mut home.ledger, Velocity { window_s: 3_600, per: LimitPer::Wallet, max });
     // Two hours apart by their dates, but this signer reads both at once.
-    cold::approved(&mut world.log, VALID_S);
-    world.log.time = world.log.time.plus_seconds(7_200);
-    let intent = cold::approved(&mut world.log, VALID_S);
-    let transfer = cold::pay(&mut world.log, key, world.me, &coin, &intent);
-    let refused = |world: &World| {
-        let visited = visit(world, TWO, SIGN).0.unwrap();
+    cold::approved(&mut home.ledger, VALID_S);
+    home.ledger.wait(7_200);
+    let intent = cold::approved(&mut home.ledger, VALID_S);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
+    let refused = |home: &SignerHome| {
+        let visited = visit(home, TWO, SIGN).0.unwrap();
         let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
         let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, Rule::SignerClock, "{refusal}");
     };
-    refused(&world);
-    world.log.grow(1);
-    let signer = world.open_at(mistyped_date).unwrap();
-    medium::read(&signer, whole(&world.log).as_bytes()).unwrap();
+    refused(&home);
+    home.ledger.grow(1);
+    let signer = home.open_at(mistyped_date).unwrap();
+    medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     signer.close().unwrap();
     drop(signer);
-    refused(&world);
+    refused(&home);
 }
 
 /// A stolen server could otherwise hide a change: it first gives custodians a medium that is too old.
 #[test]
 fn changes_are_shown_until_a_visit_is_finished() {
-    let mut world = World::offline();
-    visit(&world, TWO, "").0.unwrap();
-    tighten(&mut world.log, Delay { seconds: 1_800 });
+    let mut home = SignerHome::offline();
+    visit(&home, TWO, "").0.unwrap();
+    tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let shown = || {
-        let signer = world.try_open().unwrap();
-        medium::read(&signer, whole(&world.log).as_bytes()).unwrap();
+        let signer = home.try_open().unwrap();
+        medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
         let shown = signer.changes().unwrap().join("\n");
         signer.close().unwrap();
         shown
@@ -352,48 +354,49 @@ fn changes_are_shown_until_a_visit_is_finished() {
     for _ in 0..2 {
         assert!(shown().contains("policy 2 is in force"), "{}", shown());
     }
-    visit(&world, TWO, "").0.unwrap();
+    visit(&home, TWO, "").0.unwrap();
     assert!(!shown().contains("policy"), "{}", shown());
 }
 
 #[test]
 fn a_time_lock_passes_while_nobody_visits() {
-    let (mut world, key, coin) = funded();
-    tighten(&mut world.log, Delay { seconds: 1_800 });
-    let intent = cold::approved(&mut world.log, VALID_S);
-    let then = world.log.entries.len();
-    let seen = world.log.witnessed_at(&[world.log.time; 2]);
-    world.log.time = world.log.time.plus_seconds(1_800);
-    let transfer = cold::pay(&mut world.log, key, world.me, &coin, &intent);
+    let (mut home, key, coin) = funded();
+    tighten(&mut home.ledger, Delay { seconds: 1_800 });
+    let intent = cold::approved(&mut home.ledger, VALID_S);
+    let then = home.ledger.entries.len();
+    let seen = home.ledger.witnessed_at(&[home.ledger.now; 2]);
+    home.ledger.wait(1_800);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
     // For all that this signer knows, the server has only just written the approval.
-    let late = visit(&world, TWO, SIGN).0.unwrap();
+    let late = visit(&home, TWO, SIGN).0.unwrap();
     let reply = late.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, Rule::TimeLock);
-    let (before, after) = world.log.entries.split_at(then);
+    let entries = home.ledger.wire_entries();
+    let (before, after) = entries.split_at(then);
     let medium = lines(&[
         Order::Extend { entries: before.to_vec(), signed_head: None },
         Order::Checkpoint { checkpoint: seen },
         Order::Extend { entries: after.to_vec(), signed_head: None },
-        Order::Checkpoint { checkpoint: world.log.witnessed(2) },
+        Order::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
     ]);
-    let visited = bring(&world, &medium, TWO, SIGN).0.unwrap();
+    let visited = bring(&home, &medium, TWO, SIGN).0.unwrap();
     assert!(signatures(&visited, transfer).is_some());
 }
 
 #[test]
 fn a_visit_gives_the_same_signatures_after_any_power_cut() {
-    let (world, transfer) = paying(VALID_S);
-    let journal = world.directory().join("journal");
+    let (home, transfer) = paying(VALID_S);
+    let journal = home.directory().join("journal");
     let before = fs::read(&journal).unwrap().len();
-    let whole = signatures(&visit(&world, TWO, SIGN).0.unwrap(), transfer);
+    let whole = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(whole.is_some());
     let written = fs::read(&journal).unwrap();
     let mut end = before;
     for line in written[before..].split_inclusive(|byte| *byte == b'\n') {
         // In the middle of a write, so this record and all after it are lost.
         fs::write(&journal, &written[..end + line.len() / 2]).unwrap();
-        let again = visit(&world, TWO, SIGN).0.unwrap();
+        let again = visit(&home, TWO, SIGN).0.unwrap();
         assert_eq!(signatures(&again, transfer), whole, "after {end} bytes");
         end += line.len();
     }
@@ -401,23 +404,23 @@ fn a_visit_gives_the_same_signatures_after_any_power_cut() {
 
 #[test]
 fn only_key_custodians_can_visit_a_signer() {
-    let world = World::offline();
-    refused_by(visit(&world, [CUSTODIANS[0], MAKER], "").0, Rule::RoleMissing);
-    let connected = World::founded();
+    let home = SignerHome::offline();
+    refused_by(visit(&home, [KEY_CUSTODIANS[0], MAKER], "").0, Rule::RoleMissing);
+    let connected = SignerHome::connected();
     refused_by(visit(&connected, TWO, "").0, Rule::VisitInvalid);
 }
 
 /// A log of 25 hours is too old.
 #[test]
 fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
-    let world = World::offline();
+    let home = SignerHome::offline();
     let cosigned = |hours: u64| {
         let now = Timestamp::from(std::time::SystemTime::now()).micros();
-        world.log.witnessed_at(&[Timestamp::from_micros(now - hours * 3_600_000_000); 2])
+        home.ledger.witnessed_at(&[Timestamp::from_micros(now - hours * 3_600_000_000); 2])
     };
-    let bring = |checkpoint: &str| bring(&world, &with(&world.log, checkpoint), TWO, "").0;
+    let bring = |checkpoint: &str| bring(&home, &with(&home.ledger, checkpoint), TWO, "").0;
     refused_by(bring(&cosigned(25)), Rule::SignerCheckpointStale);
-    refused_by(bring(&world.log.witnessed(1)), Rule::SignerNotCovered);
+    refused_by(bring(&home.ledger.witnessed_by(1)), Rule::SignerNotCovered);
     // A signer with a network would already refuse this one.
     bring(&cosigned(23)).unwrap();
 }
@@ -425,62 +428,62 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
 /// Otherwise the signer could sign again what it doesn't remember.
 #[test]
 fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
-    let mut world = World::offline();
-    let files = ["journal", "log.jsonl"].map(|name| world.directory().join(name));
+    let mut home = SignerHome::offline();
+    let files = ["journal", "log.jsonl"].map(|name| home.directory().join(name));
     let before = files.clone().map(|file| fs::read(file).unwrap());
-    let visited = visit(&world, TWO, "").0.unwrap();
-    world.log.run(Command::RecordVisit(visited));
+    let visited = visit(&home, TWO, "").0.unwrap();
+    home.ledger.run(Command::RecordVisit(visited));
     for (file, bytes) in files.iter().zip(before) {
         fs::write(file, bytes).unwrap();
     }
-    release_by_quorum(&mut world);
-    assert_eq!(visit(&world, TWO, "").0.unwrap().number, 2);
+    release_by_quorum(&mut home);
+    assert_eq!(visit(&home, TWO, "").0.unwrap().number, 2);
 }
 
 /// Checks that the signer works again only after a quorum has released it.
-fn release_by_quorum(world: &mut World) {
-    refused_by(visit(world, TWO, "").0, Rule::VisitRollback);
-    let quarantined = Quarantined { person: OFFICER, reason: "a new disk".to_owned() };
-    world.log.run(Command::QuarantineSigner { signer: world.me, quarantined });
-    refused_by(visit(world, TWO, "").0, Rule::SignerQuarantined);
-    let subject = ReleaseSigner { signer: world.me }.into();
-    agree(&mut world.log, subject);
+fn release_by_quorum(home: &mut SignerHome) {
+    refused_by(visit(home, TWO, "").0, Rule::VisitRollback);
+    let quarantined = Quarantined { person: OLA, reason: "a new disk".to_owned() };
+    home.ledger.run(Command::QuarantineSigner { signer: home.me, quarantined });
+    refused_by(visit(home, TWO, "").0, Rule::SignerQuarantined);
+    let subject = ReleaseSigner { signer: home.me }.into();
+    agree(&mut home.ledger, subject);
 }
 
 /// A quorum releases it.
 #[test]
 fn a_machine_made_from_the_seed_words_signs_after_its_release() {
-    let (mut world, transfer) = paying(VALID_S);
-    let before = signatures(&visit(&world, TWO, SIGN).0.unwrap(), transfer);
+    let (mut home, transfer) = paying(VALID_S);
+    let before = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(before.is_some());
-    world.restore_from_words();
-    release_by_quorum(&mut world);
+    home.restore_from_words();
+    release_by_quorum(&mut home);
     // RFC 6979 gives the same bytes, unless one of the machines was tampered with.
-    assert_eq!(signatures(&visit(&world, TWO, SIGN).0.unwrap(), transfer), before);
+    assert_eq!(signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer), before);
 }
 
 /// The old machine may have signed them, and somebody may hide its answers.
 /// The new machine is made from the seed words.
 #[test]
 fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
-    let (mut world, transfer) = paying(EXPIRED_S);
-    world.restore_from_words();
-    release_by_quorum(&mut world);
+    let (mut home, transfer) = paying(EXPIRED_S);
+    home.restore_from_words();
+    release_by_quorum(&mut home);
     for _ in 0..2 {
-        let visited = visit(&world, TWO, "").0.unwrap();
+        let visited = visit(&home, TWO, "").0.unwrap();
         let reply = visited.answer(&Order::Abstain { transfer });
         let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, Rule::SignerAttemptConsumed);
-        world.log.run(Command::RecordVisit(visited));
+        home.ledger.run(Command::RecordVisit(visited));
     }
 }
 
 #[test]
 fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
-    let mut world = World::offline();
-    world.log.grow(4);
-    let signer = world.try_open().unwrap();
-    let entries = &world.log.entries;
+    let mut home = SignerHome::offline();
+    home.ledger.grow(4);
+    let signer = home.try_open().unwrap();
+    let entries = home.ledger.wire_entries();
     let mut changed = entries[2].clone();
     changed.payload = changed.payload.replacen(':', ": ", 1);
     let first = entries[..2].to_vec();
@@ -492,38 +495,38 @@ fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
     let error = medium::read(&signer, damaged.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Refused { verified: 2, .. }), "{error}");
     // Half of a line.
-    let whole = whole(&world.log);
+    let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
     let gap = lines(&[Order::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
     let read = medium::read(&signer, whole.as_bytes()).unwrap();
-    assert_eq!(read.entries, world.log.size() - 2);
+    assert_eq!(read.entries, home.ledger.size() - 2);
 }
 
 #[test]
 fn a_medium_with_another_log_or_an_endless_line_is_refused() {
-    let world = World::offline();
-    let other = World::offline();
-    let signer = world.try_open().unwrap();
-    let error = medium::read(&signer, whole(&other.log).as_bytes()).unwrap_err();
+    let home = SignerHome::offline();
+    let other = SignerHome::offline();
+    let signer = home.try_open().unwrap();
+    let error = medium::read(&signer, whole(&other.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { verified: 0, refusal } = &error else { panic!("{error}") };
     assert_eq!(refusal.rule, Rule::SignerGenesis);
     // Spaces are allowed, but so many would fill the memory.
-    let endless = " ".repeat(MAX_BODY) + &whole(&world.log);
+    let endless = " ".repeat(MAX_BODY) + &whole(&home.ledger);
     let error = medium::read(&signer, endless.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
 }
 
 #[test]
 fn a_medium_with_another_history_or_with_orders_is_refused() {
-    let mut world = World::offline();
-    let mut other = world.log.clone();
-    world.log.grow(1);
+    let mut home = SignerHome::offline();
+    let mut other = home.ledger.clone();
+    home.ledger.grow(1);
     other.grow(2);
-    let signer = world.try_open().unwrap();
-    medium::read(&signer, whole(&world.log).as_bytes()).unwrap();
+    let signer = home.try_open().unwrap();
+    medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.rule, Rule::SignerLogFork);

@@ -10,26 +10,27 @@ use bitcoin::{Sequence, TapSighashType, absolute::LockTime, transaction::Version
 use strongroom_domain::key::Protocol;
 use strongroom_domain::wallet::Coin;
 use strongroom_domain::{AddressPath, Amount, Branch, Bytes, Intent, Network, Spends};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::{
+    TestWallet,
+    wallet::{AMOUNT, CHANGE, COIN, FEE, FEE_CAP, GAS_PRICE, point, strange_address},
+};
 
 use super::catalogue::answers;
-use super::forge::{clock, point, strange_address};
+use super::cluster::{Cluster, HSM, OFFLINE};
 use super::offline::with_hsm;
-use super::transactions::{
-    AMOUNT, CHANGE, COIN, Custody, FEE, FEE_CAP, GAS_PRICE, RawTransaction, add_output, altered,
-    strange_outpoint, strange_script,
-};
-use super::world::{HSM, OFFLINE, World};
+use super::transactions::{RawTransaction, add_output, altered, strange_outpoint, strange_script};
 
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
-type Bent = fn(&Custody, &Intent, &Coin) -> (Bytes, u128);
+type Bent = fn(&TestWallet, &Intent, &Coin) -> (Bytes, u128);
 
-fn with_intent(c: &Custody, intent: &Intent, coin: &Coin, change: fn(&mut Intent)) -> Bytes {
+fn with_intent(c: &TestWallet, intent: &Intent, coin: &Coin, change: fn(&mut Intent)) -> Bytes {
     let mut other = intent.clone();
     change(&mut other);
     c.psbt(&other, coin, FEE)
 }
 
-fn bent(c: &Custody, i: &Intent, coin: &Coin, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
+fn bent(c: &TestWallet, i: &Intent, coin: &Coin, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
     (altered(&c.psbt(i, coin, FEE), change), FEE)
 }
 
@@ -133,27 +134,26 @@ fn on_coins() -> Vec<(&'static str, Bent)> {
 
 #[test]
 fn signers_refuse_altered_utxo_payments() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (name, bytes) in on_coins() {
-        let coin = custody.fund(&mut world.forge);
-        let request = custody.ask_and_approve(&mut world.forge);
-        let (unsigned, fee) = bytes(&custody, &request.intent, &coin);
-        let attempt = custody.attempt(unsigned, fee);
+        let coin = wallet.fund(&mut cluster.ledger);
+        let request = wallet.ask_and_approve(&mut cluster.ledger);
+        let (unsigned, fee) = bytes(&wallet, &request.intent, &coin);
+        let attempt = wallet.attempt(unsigned, fee);
         let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-        custody.authorise(&mut world.forge, &request, attempt, spends.clone());
-        let reply = world.reader(0).commit(request.intent.transfer, 1);
+        wallet.authorise(&mut cluster.ledger, &request, attempt, spends.clone());
+        let reply = cluster.reader(0).commit(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't consumed, so an honest one can replace it.
-        let mut honest = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
+        let mut honest = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
         honest.attempt = 2;
-        custody.authorise(&mut world.forge, &request, honest, spends);
-        let late = world.reader(0).commit(request.intent.transfer, 1);
+        wallet.authorise(&mut cluster.ledger, &request, honest, spends);
+        let late = cluster.reader(0).commit(request.intent.transfer, 1);
         answers("coins-refused-attempt-after-its-replacement", &late);
-        let reply = world.reader(0).commit(request.intent.transfer, 2);
+        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         assert!(matches!(reply, strongroom_domain::protocol::Reply::Stepped { .. }), "{name}");
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
 }
 
@@ -200,27 +200,25 @@ fn an_offline_signer_refuses_altered_account_payments() {
 }
 
 fn account_payments_are_read_by(signer: usize) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
+    let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
     let protocol = Protocol::Pkcs11Secp256k1;
-    let custody = world.custody_of(network, protocol, &[signer], &[signer]);
+    let wallet = cluster.create_wallet_with(network, protocol, &[signer], &[signer]);
     for (name, twist) in on_accounts() {
-        let request = custody.ask_and_approve(&mut world.forge);
-        let nonce = custody.next_nonce(&world.forge);
-        let mut raw = RawTransaction::of(&custody, &request.intent, nonce);
-        assert_eq!(raw.bytes(), custody.payment(&request.intent, nonce), "the encoder by hand");
+        let request = wallet.ask_and_approve(&mut cluster.ledger);
+        let nonce = wallet.next_nonce(&cluster.ledger);
+        let mut raw = RawTransaction::of(&wallet, &request.intent, nonce);
+        assert_eq!(raw.bytes(), wallet.payment(&request.intent, nonce), "the encoder by hand");
         twist(&mut raw);
-        let attempt = custody.attempt(raw.bytes(), 21_000 * GAS_PRICE);
-        custody.authorise(&mut world.forge, &request, attempt, Spends::AccountNonce(nonce));
-        let reply = world.reader(signer).sign_alone(request.intent.transfer, 1);
+        let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);
+        wallet.authorise(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
+        let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
-        let mut honest =
-            custody.attempt(custody.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
+        let mut honest = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         honest.attempt = 2;
-        custody.authorise(&mut world.forge, &request, honest, Spends::AccountNonce(nonce));
-        let reply = world.reader(signer).sign_alone(request.intent.transfer, 2);
+        wallet.authorise(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
+        let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
         assert!(matches!(reply, strongroom_domain::protocol::Reply::Signatures { .. }), "{name}");
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
 }

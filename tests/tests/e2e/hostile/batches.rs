@@ -6,14 +6,17 @@ use strongroom_domain::protocol::{Order, Reply};
 use strongroom_domain::transfer::{Abstention, BatchPayout, ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::wallet::Coin;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
+use strongroom_domain_testkit::names::{OLA, clock};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{CHANGE, COIN, FEE, FEE_CAP, TransferRequest, strange_address},
+};
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::{clock, strange_address};
+use super::cluster::Cluster;
 use super::stuck::cancellation;
-use super::transactions::{CHANGE, COIN, Custody, FEE, FEE_CAP, TransferRequest};
 use super::witnesses::{certificate, resume};
-use super::world::World;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -27,35 +30,40 @@ struct TwoPayees {
 }
 
 impl TwoPayees {
-    fn approved(world: &mut World, custody: &Custody) -> Self {
-        let coin = custody.fund(&mut world.forge);
-        Self { members: [(); 2].map(|()| custody.ask_and_approve(&mut world.forge)), coin }
+    fn approved(cluster: &mut Cluster, wallet: &TestWallet) -> Self {
+        let coin = wallet.fund(&mut cluster.ledger);
+        Self { members: [(); 2].map(|()| wallet.ask_and_approve(&mut cluster.ledger)), coin }
     }
 
     /// Writes a batch of both, whose transaction really costs `fee`.
-    fn authorise(&self, world: &mut World, custody: &Custody, fee: u128, bend: Bend) -> TransferId {
+    fn authorise(
+        &self,
+        cluster: &mut Cluster,
+        wallet: &TestWallet,
+        fee: u128,
+        bend: Bend,
+    ) -> TransferId {
         let batch = TransferId(Uuid::now_v7());
         let members: Vec<_> = self.members.iter().map(|member| member.intent.transfer).collect();
-        let mut payouts = form_batch(&world.forge.state, batch, &members).unwrap().payouts;
+        let mut payouts = form_batch(&cluster.ledger.state, batch, &members).unwrap().payouts;
         bend(&mut payouts);
         let paid: u128 = payouts.iter().map(|payout| payout.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
         let plan = Plan { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
         let chain = utxo::Chain::of(NETWORK).unwrap();
-        let key_of = |path| Some(custody.key_of(path));
+        let key_of = |path| Some(wallet.key_of(path));
         let unsigned = utxo::build_batch(chain, &payouts, &plan, CHANGE, key_of).unwrap();
-        let attempt = custody.attempt(unsigned.to_bytes(), FEE);
+        let attempt = wallet.attempt(unsigned.to_bytes(), FEE);
         let utxos = vec![self.coin.outpoint.clone()];
-        world.forge.run(Command::AuthoriseBatch { batch, members, attempt, utxos });
+        cluster.ledger.run(Command::AuthoriseBatch { batch, members, attempt, utxos });
         batch
     }
 }
 
 #[test]
 fn a_batch_pays_exactly_its_members() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(NETWORK);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(NETWORK);
     let cases: [(&str, u128, Bend); 5] = [
         ("batch-pays-a-stranger", FEE, |payouts| payouts[1].destination = strange_address(NETWORK)),
         ("batch-pays-one-of-two-equal-members", FEE, |payouts| payouts.truncate(1)),
@@ -70,81 +78,78 @@ fn a_batch_pays_exactly_its_members() {
     ];
     for (case, fee, bend) in cases {
         let batch =
-            TwoPayees::approved(&mut world, &custody).authorise(&mut world, &custody, fee, bend);
-        answers(case, &world.reader(0).commit(batch, 1));
+            TwoPayees::approved(&mut cluster, &wallet).authorise(&mut cluster, &wallet, fee, bend);
+        answers(case, &cluster.reader(0).commit(batch, 1));
     }
-    let pair = TwoPayees::approved(&mut world, &custody);
-    let batch = pair.authorise(&mut world, &custody, FEE, |_| ());
-    answers("batch-member-alone", &world.reader(0).commit(pair.members[0].intent.transfer, 1));
-    drop(world.signed(&custody, batch));
-    let signer = world.index(custody.signers[0]);
-    let reply = world.reader(signer).ask(&Order::Abstain { transfer: batch });
+    let pair = TwoPayees::approved(&mut cluster, &wallet);
+    let batch = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
+    answers("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
+    drop(cluster.signed(&wallet, batch));
+    let signer = cluster.index(wallet.signers[0]);
+    let reply = cluster.reader(signer).ask(&Order::Abstain { transfer: batch });
     answers("batch-abstention-after-a-hidden-signature", &reply);
 
-    let pair = TwoPayees::approved(&mut world, &custody);
-    let batch = pair.authorise(&mut world, &custody, FEE, |_| ());
+    let pair = TwoPayees::approved(&mut cluster, &wallet);
+    let batch = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
     let address = pair.members[0].intent.destination.clone();
     let scope = FreezeScope::Destination { network: NETWORK, address };
     let freeze = FreezeId(Uuid::now_v7());
-    let person = world.forge.people.officer;
     let reason = "a report".to_owned();
-    world.forge.run(Command::Freeze(freeze::Set { freeze, scope, person, reason }));
-    answers("batch-member-frozen-since", &world.reader(0).commit(batch, 1));
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    answers("batch-member-frozen-since", &cluster.reader(0).commit(batch, 1));
 }
 
 #[test]
 fn a_failed_batch_is_never_signed_but_its_members_are() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(NETWORK);
-    let pair = TwoPayees::approved(&mut world, &custody);
-    let transfer = pair.authorise(&mut world, &custody, FEE, |_| ());
-    let abstain = |signer| match world.reader(world.index(signer)).ask(&Order::Abstain { transfer })
-    {
-        Reply::Abstained { signature } => Abstention { signer, signature },
-        other => panic!("{other:?}"),
-    };
-    let abstentions = custody.signers.iter().copied().map(abstain).collect();
-    answers("batch-after-an-abstention", &world.reader(0).commit(transfer, 1));
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(NETWORK);
+    let pair = TwoPayees::approved(&mut cluster, &wallet);
+    let transfer = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let abstain =
+        |signer| match cluster.reader(cluster.index(signer)).ask(&Order::Abstain { transfer }) {
+            Reply::Abstained { signature } => Abstention { signer, signature },
+            other => panic!("{other:?}"),
+        };
+    let abstentions = wallet.signers.iter().copied().map(abstain).collect();
+    answers("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
     let reason = "nobody signs".to_owned();
-    world.forge.run(Command::FailTransfer { transfer, reason, abstentions });
-    custody.authorise_honestly(&mut world.forge, &pair.members[0], &pair.coin);
-    world.sign(&custody, pair.members[0].intent.transfer);
+    cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
+    wallet.authorise_honestly(&mut cluster.ledger, &pair.members[0], &pair.coin);
+    cluster.sign(&wallet, pair.members[0].intent.transfer);
 }
 
 #[test]
 fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(NETWORK);
-    let paid = TwoPayees::approved(&mut world, &custody);
-    let other = TwoPayees::approved(&mut world, &custody);
-    let spare = custody.fund(&mut world.forge);
-    let restored = world.forge.clone();
-    let batch = paid.authorise(&mut world, &custody, FEE, |_| ());
-    drop(world.signed(&custody, batch));
-    for signer in 0..world.signers.len() {
-        drop(world.reader(signer));
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(NETWORK);
+    let paid = TwoPayees::approved(&mut cluster, &wallet);
+    let other = TwoPayees::approved(&mut cluster, &wallet);
+    let spare = wallet.fund(&mut cluster.ledger);
+    let restored = cluster.ledger.clone();
+    let batch = paid.authorise(&mut cluster, &wallet, FEE, |_| ());
+    drop(cluster.signed(&wallet, batch));
+    for signer in 0..cluster.signers.len() {
+        drop(cluster.reader(signer));
     }
-    let agreed = certificate(&restored, world.forge.head());
-    for signer in 0..world.signers.len() {
-        world.signers[signer].stop();
-        assert!(resume(&world, signer, &agreed));
-        world.signers[signer].start();
+    let agreed = certificate(&restored, cluster.ledger.head());
+    for signer in 0..cluster.signers.len() {
+        cluster.signers[signer].stop();
+        assert!(resume(&cluster, signer, &agreed));
+        cluster.signers[signer].start();
     }
-    world.forge = restored;
-    world.forge.run(Command::ResumeLog(agreed));
+    cluster.ledger = restored;
+    cluster.ledger.run(Command::ResumeLog(agreed));
 
     let [first, second] = paid.members;
-    custody.authorise_honestly(&mut world.forge, &first, &spare);
-    answers("batch-lost-member-alone", &world.reader(0).commit(first.intent.transfer, 1));
+    wallet.authorise_honestly(&mut cluster.ledger, &first, &spare);
+    answers("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
     let mixed = TwoPayees { members: [other.members[0].clone(), second], coin: other.coin };
-    let batch = mixed.authorise(&mut world, &custody, FEE, |_| ());
-    answers("batch-lost-member-in-another-batch", &world.reader(0).commit(batch, 1));
-    let (unsigned, fee) = cancellation(&custody, &mixed.coin);
-    let attempt = custody.numbered_attempt(2, unsigned, fee);
+    let batch = mixed.authorise(&mut cluster, &wallet, FEE, |_| ());
+    answers("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
+    let (unsigned, fee) = cancellation(&wallet, &mixed.coin);
+    let attempt = wallet.numbered_attempt(2, unsigned, fee);
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    world.forge.run(Command::AuthoriseReturn { transfer: batch, returned });
-    answers("batch-lost-member-cancelled", &world.reader(0).commit(batch, 2));
-    world.pays(&custody);
+    cluster.ledger.run(Command::AuthoriseReturn { transfer: batch, returned });
+    answers("batch-lost-member-cancelled", &cluster.reader(0).commit(batch, 2));
+    cluster.pays(&wallet);
 }

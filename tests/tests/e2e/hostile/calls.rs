@@ -1,8 +1,6 @@
 //! Calls of a vault, and their allowances, that differ from what people approved. After each false transaction the signer
 //! signs the honest one of the same transfer, so the change was the only reason to refuse.
 
-use std::path::Path;
-
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::call::Call;
 use strongroom_domain::deposit::DepositSeen;
@@ -14,15 +12,22 @@ use strongroom_domain::{
     AccountId, Amount, Asset, Command, FreezeId, Intent, Network, Spends, Timestamp, Token,
     TransferId, allowance_move,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{BEN, CAT, OLA, clock, label},
+};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{ETHER, GAS_PRICE, TransferRequest, strange_address},
+};
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::{Forge, clock, strange_address};
-use super::founding::label;
+use super::cluster::{Cluster, HSM};
+use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, next, second_of, tightened, two_hours_ago};
 use super::own_time::of_second;
-use super::transactions::{Custody, ETHER, GAS_PRICE, RawTransaction, TransferRequest};
-use super::world::{HSM, World};
+use super::transactions::RawTransaction;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const TOKEN_CONTRACT: &str = "5FbDB2315678afecb367f032d93F642f64180aa3";
@@ -43,158 +48,148 @@ fn add_function(policy: &mut Policy) {
     policy.destinations.last_mut().unwrap().calls.push(UNLISTED.parse().unwrap());
 }
 
-fn next_move(forge: &Forge, call: TransferId) -> MoveRequested {
-    allowance_move(&forge.state, call, TransferId(Uuid::now_v7()), forge.time).unwrap()
+fn next_move(ledger: &TestLedger, call: TransferId) -> MoveRequested {
+    allowance_move(&ledger.state, call, TransferId(Uuid::now_v7()), ledger.now).unwrap()
 }
 
-fn freeze_vault(forge: &mut Forge) {
-    let scope = FreezeScope::Destination { network: NETWORK, address: second_of(forge) };
+fn freeze_vault(ledger: &mut TestLedger) {
+    let scope = FreezeScope::Destination { network: NETWORK, address: second_of(ledger) };
     let freeze = FreezeId(Uuid::now_v7());
-    let person = forge.people.officer;
     let reason = "the vault was hacked".to_owned();
-    forge.run(Command::Freeze(freeze::Set { freeze, scope, person, reason }));
+    ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
 }
 
-/// A wallet with tokens, and a policy whose destination `second` is the vault.
-struct CallStage {
-    world: World,
-    wallet: Custody,
+/// Shows the signer that enough witnesses saw the log at the time of its last entry.
+fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
+    let witnesses = 0..ledger.witness_count();
+    let order = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
+    assert!(matches!(cluster.reader(HSM).ask(&order), Reply::Covered { .. }));
+}
+
+/// Requests the grant of a call, and the next time its revocation.
+fn request_move(cluster: &mut Cluster, call: &Intent) -> Intent {
+    let requested = next_move(&cluster.ledger, call.transfer);
+    cluster.ledger.run(Command::RequestMove(requested.clone()));
+    requested.intent
+}
+
+/// A wallet with an account that holds tokens.
+struct TokenWallet {
+    wallet: TestWallet,
     token_account: AccountId,
 }
 
-impl CallStage {
-    fn open(root: &Path, time: Timestamp, change: impl FnOnce(&mut Policy)) -> Self {
-        let mut world = World::found(root, time);
-        let wallet = world.custody(NETWORK);
-        let forge = &mut world.forge;
-        enlarge_board(forge);
-        change_policy(forge, |policy| {
-            let id = format!("erc20:0x{TOKEN_CONTRACT}").parse().unwrap();
-            let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
-            policy.tokens.0.insert(token(), usdc);
-            let cap = Amount::new(ETHER / 1_000);
-            let per_day = Amount::new(ETHER);
-            policy
-                .upkeep
-                .insert(NETWORK, Upkeep { account: wallet.account, cap, per_day, node: None });
-            let address = strange_address(NETWORK);
-            let calls = vec![DEPOSIT.parse().unwrap()];
-            policy.destinations.push(Destination {
-                network: NETWORK,
-                address,
-                label: label("second"),
-                calls,
-            });
-            change(policy);
+/// Starts signers with a policy whose destination `second` is the vault.
+fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWallet) {
+    let mut cluster = Cluster::start(time);
+    let wallet = cluster.create_wallet(NETWORK);
+    let ledger = &mut cluster.ledger;
+    enlarge_board(ledger);
+    change_policy(ledger, |policy| {
+        let id = format!("erc20:0x{TOKEN_CONTRACT}").parse().unwrap();
+        let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
+        policy.tokens.0.insert(token(), usdc);
+        let cap = Amount::new(ETHER / 1_000);
+        let per_day = Amount::new(ETHER);
+        policy.upkeep.insert(NETWORK, Upkeep { account: wallet.account, cap, per_day, node: None });
+        let address = strange_address(NETWORK);
+        let calls = vec![DEPOSIT.parse().unwrap()];
+        policy.destinations.push(Destination {
+            network: NETWORK,
+            address,
+            label: label("second"),
+            calls,
         });
-        let client = forge.state.accounts[&wallet.account].claim().unwrap().client;
-        let token_account = AccountId::of(client, token());
-        let (_, Command::SeeDeposit { deposit, seen: ether }, credit) = wallet.deposit_commands()
-        else {
-            unreachable!()
-        };
-        let seen = DepositSeen { asset: token(), account: token_account, ..ether };
-        forge.run(Command::SeeDeposit { deposit, seen });
-        forge.run(credit);
-        Self { world, wallet, token_account }
-    }
+        change(policy);
+    });
+    let client = ledger.state.accounts[&wallet.account].claim().unwrap().client;
+    let token_account = AccountId::of(client, token());
+    let (_, Command::SeeDeposit { deposit, seen: ether }, credit) = wallet.deposit_commands()
+    else {
+        unreachable!()
+    };
+    let seen = DepositSeen { asset: token(), account: token_account, ..ether };
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    ledger.run(credit);
+    cluster.payer = Some(wallet.clone());
+    (cluster, TokenWallet { wallet, token_account })
+}
 
-    fn request(&self, function: &str) -> (TransferRequest, Command) {
-        let (mut request, mut command) = self.wallet.request(&self.world.forge);
+impl TokenWallet {
+    fn request(&self, cluster: &Cluster, function: &str) -> (TransferRequest, Command) {
+        let (mut request, mut command) = self.wallet.request(&cluster.ledger);
         let Command::RequestTransfer { intent, .. } = &mut command else { unreachable!() };
         let values = [("least".to_owned(), "7".to_owned())].into();
         intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
         intent.account = self.token_account;
         intent.asset = token();
-        intent.destination = second_of(&self.world.forge);
+        intent.destination = second_of(&cluster.ledger);
         intent.to_contract = true;
         request.intent = intent.clone();
         (request, command)
     }
 
-    fn approved_call(&mut self, function: &str) -> Intent {
-        let (request, command) = self.request(function);
-        self.world.forge.run(command);
-        self.world.forge.agree(request.proposal);
+    fn approved_call(&self, cluster: &mut Cluster, function: &str) -> Intent {
+        let (request, command) = self.request(cluster, function);
+        cluster.ledger.run(command);
+        cluster.ledger.reach_quorum(request.proposal);
         request.intent
     }
 
-    /// Requests the grant of a call, and the next time its revocation.
-    fn request_move(&mut self, call: &Intent) -> Intent {
-        let requested = next_move(&self.world.forge, call.transfer);
-        self.world.forge.run(Command::RequestMove(requested.clone()));
-        requested.intent
-    }
-
     /// Writes an attempt. Later ones keep the account nonce of the first, and offer a higher fee.
-    fn authorise(&mut self, intent: &Intent, number: u32, bend: Bend) {
-        let forge = &mut self.world.forge;
-        let nonce = self.wallet.next_nonce(forge) - u64::from(number > 1);
-        let data = write_call(intent, &self.wallet.deposit, &forge.state.tokens()).unwrap().data;
+    fn authorise(&self, cluster: &mut Cluster, intent: &Intent, number: u32, bend: Bend) {
+        let ledger = &mut cluster.ledger;
+        let nonce = self.wallet.next_nonce(ledger) - u64::from(number > 1);
+        let data = write_call(intent, &self.wallet.deposit, &ledger.state.tokens()).unwrap().data;
         let gas_price = GAS_PRICE + u128::from(number);
         let payment = RawTransaction::of(&self.wallet, intent, nonce);
         let mut transaction = RawTransaction { gas_price, gas: GAS, value: 0, data, ..payment };
         bend(&mut transaction);
         let attempt = self.wallet.numbered_attempt(number, transaction.bytes(), GAS * gas_price);
         let spends = Spends::AccountNonce(nonce);
-        forge.run(Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends });
+        ledger.run(Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends });
     }
 
     /// Tries each false transaction for a transfer, and then signs the honest one.
-    fn sign_after(&mut self, intent: &Intent, cases: &[(&str, Bend)]) {
+    fn sign_after(&self, cluster: &mut Cluster, intent: &Intent, cases: &[(&str, Bend)]) {
         let mut number = 1;
         for (case, bend) in cases {
-            self.authorise(intent, number, *bend);
-            answers(case, &self.world.reader(HSM).sign_alone(intent.transfer, number));
+            self.authorise(cluster, intent, number, *bend);
+            answers(case, &cluster.reader(HSM).sign_alone(intent.transfer, number));
             number += 1;
         }
-        self.authorise(intent, number, |_| ());
-        self.world.sign(&self.wallet, intent.transfer);
-    }
-
-    /// Shows signers a copy of the log with false entries.
-    #[track_caller]
-    fn lie(&mut self, case: &str, write: impl FnOnce(&mut Forge)) {
-        let mut forge = self.world.forge.clone();
-        write(&mut forge);
-        self.world.lied_to(case, forge.after(self.world.forge.head().position));
-        self.world.pays(&self.wallet);
-    }
-
-    /// Shows the signer that enough witnesses saw the log at the time of its last entry.
-    fn confirm_dates(&self, forge: &Forge) {
-        let witnesses = 0..forge.people.notary.outside.len();
-        let order = forge.witnessed_then(
-            forge.head().position.get(),
-            witnesses,
-            forge.time.plus_seconds(1),
-        );
-        assert!(matches!(self.world.reader(HSM).ask(&order), Reply::Covered { .. }));
+        self.authorise(cluster, intent, number, |_| ());
+        cluster.sign(&self.wallet, intent.transfer);
     }
 
     /// The signer must refuse the call's grant until witnesses confirm the dates of `earlier_log`.
-    fn grant_needs_dates(&mut self, case: &str, call: &Intent, earlier_log: &Forge) {
-        self.world.forge.time = clock();
-        let grant = self.request_move(call);
-        self.authorise(&grant, 1, |_| ());
-        answers(case, &self.world.reader(HSM).sign_alone(grant.transfer, 1));
-        self.confirm_dates(earlier_log);
-        self.world.sign(&self.wallet, grant.transfer);
+    fn grant_needs_dates(
+        &self,
+        cluster: &mut Cluster,
+        case: &str,
+        call: &Intent,
+        earlier_log: &TestLedger,
+    ) {
+        cluster.ledger.now = clock();
+        let grant = request_move(cluster, call);
+        self.authorise(cluster, &grant, 1, |_| ());
+        answers(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+        confirm_dates(cluster, earlier_log);
+        cluster.sign(&self.wallet, grant.transfer);
     }
 }
 
 #[test]
 fn signers_sign_only_the_bytes_of_the_approved_call() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), clock(), |_| ());
-    let call = stage.approved_call(DEPOSIT);
-    let grant = stage.request_move(&call);
+    let (mut cluster, caller) = start(clock(), |_| ());
+    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let grant = request_move(&mut cluster, &call);
     let false_grants: [(&str, Bend); 3] = [
         ("call-grant-unlimited", |grant| grant.data[36..].fill(0xff)),
         ("call-grant-to-a-stranger", |grant| grant.data[35] ^= 1),
         ("call-grant-of-another-token", |grant| grant.to[0] ^= 1),
     ];
-    stage.sign_after(&grant, &false_grants);
+    caller.sign_after(&mut cluster, &grant, &false_grants);
     let false_calls: [(&str, Bend); 8] = [
         ("call-another-function", |call| call.data[0] ^= 1),
         ("call-larger-amount", |call| call.data[35] += 1),
@@ -209,9 +204,10 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
             call.to = hex::decode(TOKEN_CONTRACT).unwrap();
         }),
     ];
-    stage.sign_after(&call, &false_calls);
-    let revocation = stage.request_move(&call);
-    stage.sign_after(
+    caller.sign_after(&mut cluster, &call, &false_calls);
+    let revocation = request_move(&mut cluster, &call);
+    caller.sign_after(
+        &mut cluster,
         &revocation,
         &[("call-revocation-that-allows", |revocation| revocation.data[67] = 1)],
     );
@@ -219,86 +215,81 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
 
 #[test]
 fn an_allowance_needs_a_call_that_may_be_signed() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), clock(), |_| ());
-    let (request, command) = stage.request(DEPOSIT);
-    stage.lie("call-allowance-unapproved", |forge| {
-        forge.run(command);
-        forge.approve(request.proposal, 1);
-        let mut approved = forge.clone();
-        approved.approve(request.proposal, 2);
-        forge.force_move(next_move(&approved, request.intent.transfer));
+    let (mut cluster, caller) = start(clock(), |_| ());
+    let (request, command) = caller.request(&cluster, DEPOSIT);
+    cluster.rejects("call-allowance-unapproved", |ledger| {
+        ledger.run(command);
+        ledger.approve(request.proposal, &[BEN]);
+        let mut approved = ledger.clone();
+        approved.approve(request.proposal, &[CAT]);
+        ledger.force_move(next_move(&approved, request.intent.transfer));
     });
 
-    let call = stage.approved_call(DEPOSIT);
-    let honest_grant = next_move(&stage.world.forge, call.transfer);
-    stage.lie("call-allowance-above-the-amount", |forge| {
+    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let honest_grant = next_move(&cluster.ledger, call.transfer);
+    cluster.rejects("call-allowance-above-the-amount", |ledger| {
         let mut grant = honest_grant.clone();
         let function = format!("approve(address {}, uint256 {})", call.destination, u128::MAX);
         grant.intent.call.as_mut().unwrap().function = function.parse().unwrap();
-        forge.force_move(grant);
+        ledger.force_move(grant);
     });
-    stage.lie("call-allowance-while-frozen", |forge| {
-        freeze_vault(forge);
-        forge.force_move(honest_grant.clone());
+    cluster.rejects("call-allowance-while-frozen", |ledger| {
+        freeze_vault(ledger);
+        ledger.force_move(honest_grant.clone());
     });
 
-    let grant = stage.request_move(&call);
-    stage.sign_after(&grant, &[]);
-    stage.lie("call-allowance-twice", |forge| forge.force_move(honest_grant));
+    let grant = request_move(&mut cluster, &call);
+    caller.sign_after(&mut cluster, &grant, &[]);
+    cluster.rejects("call-allowance-twice", |ledger| ledger.force_move(honest_grant));
 }
 
 #[test]
 fn a_freeze_stops_a_grant_that_was_authorised_before() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), clock(), |_| ());
-    let call = stage.approved_call(DEPOSIT);
-    let grant = stage.request_move(&call);
-    stage.authorise(&grant, 1, |_| ());
-    freeze_vault(&mut stage.world.forge);
-    answers("call-allowance-frozen-since", &stage.world.reader(HSM).sign_alone(grant.transfer, 1));
-    stage.world.pays(&stage.wallet);
+    let (mut cluster, caller) = start(clock(), |_| ());
+    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let grant = request_move(&mut cluster, &call);
+    caller.authorise(&mut cluster, &grant, 1, |_| ());
+    freeze_vault(&mut cluster.ledger);
+    answers("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+    cluster.pays(&caller.wallet);
 }
 
 #[test]
 fn only_a_quorum_admits_a_function() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), clock(), |_| ());
-    let (_, command) = stage.request(UNLISTED);
-    stage.lie("call-function-not-admitted", |forge| {
-        let mut admitted = forge.clone();
+    let (mut cluster, caller) = start(clock(), |_| ());
+    let (_, command) = caller.request(&cluster, UNLISTED);
+    cluster.rejects("call-function-not-admitted", |ledger| {
+        let mut admitted = ledger.clone();
         change_policy(&mut admitted, add_function);
-        change_policy(forge, |_| ());
-        forge.write(command.clone(), admitted.decide(command));
+        change_policy(ledger, |_| ());
+        ledger.force(command.clone(), admitted.decide(command));
     });
-    stage.lie("call-function-added-by-an-officer", |forge| {
-        let mut policy = next(forge);
+    cluster.rejects("call-function-added-by-an-officer", |ledger| {
+        let mut policy = next(ledger);
         add_function(&mut policy);
-        tightened(forge, policy, forge.people.officer);
+        tightened(ledger, policy, OLA);
     });
 }
 
 #[test]
 fn a_grant_waits_for_the_time_lock_by_the_signers_clock() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), two_hours_ago(), |policy| {
+    let (mut cluster, caller) = start(two_hours_ago(), |policy| {
         policy.rules.push(of_second("waits", Delay { seconds: HOUR_S }));
     });
-    let call = stage.approved_call(DEPOSIT);
-    let approved = stage.world.forge.clone();
-    stage.grant_needs_dates("call-allowance-before-the-time-lock", &call, &approved);
+    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let approved = cluster.ledger.clone();
+    caller.grant_needs_dates(&mut cluster, "call-allowance-before-the-time-lock", &call, &approved);
 }
 
 #[test]
 fn a_new_function_cools_off_by_the_signers_clock() {
-    let root = tempfile::tempdir().unwrap();
-    let mut stage = CallStage::open(root.path(), two_hours_ago(), |policy| {
+    let (mut cluster, caller) = start(two_hours_ago(), |policy| {
         policy.rules.push(of_second("cools", Allowlist { cooling_off_s: HOUR_S }));
     });
-    stage.confirm_dates(&stage.world.forge);
-    change_policy(&mut stage.world.forge, add_function);
-    let admitted = stage.world.forge.clone();
-    stage.world.forge.time = clock();
-    let call = stage.approved_call(UNLISTED);
-    stage.grant_needs_dates("call-function-added-in-the-past", &call, &admitted);
+    confirm_dates(&cluster, &cluster.ledger);
+    change_policy(&mut cluster.ledger, add_function);
+    let admitted = cluster.ledger.clone();
+    cluster.ledger.now = clock();
+    let call = caller.approved_call(&mut cluster, UNLISTED);
+    caller.grant_needs_dates(&mut cluster, "call-function-added-in-the-past", &call, &admitted);
 }

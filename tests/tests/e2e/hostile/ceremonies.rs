@@ -8,77 +8,76 @@
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{Reply, Work};
 use strongroom_domain::{Bytes, KeyId, Network};
+use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::clock;
+use super::cluster::{Cluster, HSM};
 use super::rounds::{HOLDERS, PROTOCOLS, ProtocolMessages, step};
-use super::world::{HSM, World};
 
 /// Whether any signer has a share of this key on disk.
-fn has_share(world: &World, key: KeyId) -> bool {
-    world.signers.iter().any(|signer| signer.data.join(format!("share-{key}-1.sealed")).exists())
+fn has_share(cluster: &Cluster, key: KeyId) -> bool {
+    cluster.signers.iter().any(|signer| signer.data.join(format!("share-{key}-1.sealed")).exists())
 }
 
 fn round(
-    world: &World,
+    cluster: &Cluster,
     signer: usize,
     key: KeyId,
     round: u16,
     messages: ProtocolMessages,
 ) -> Reply {
-    step(&mut world.reader(signer), Work::Ceremony { key }, &Bytes::default(), round, messages)
+    step(&mut cluster.reader(signer), Work::Ceremony { key }, &Bytes::default(), round, messages)
 }
 
 #[test]
 fn no_key_is_made_without_a_quorum() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let nobody = KeyId(Uuid::now_v7());
-    answers("key-that-log-does-not-know", &world.starts(0, nobody));
-    world.pays(&custody);
-    let token = world.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
-    let reply = world.reader(HSM).begin(token);
+    answers("key-that-log-does-not-know", &cluster.starts(0, nobody));
+    cluster.pays(&wallet);
+    let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
+    let reply = cluster.reader(HSM).begin(token);
     answers("key-token-key-that-nobody-approved", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
     for (_, protocol) in PROTOCOLS {
-        let key = world.request_key(protocol, &HOLDERS, false);
-        answers("key-ceremony-that-nobody-approved", &world.starts(0, key));
-        world.pays(&custody);
-        let others = world.request_key(protocol, &HOLDERS[..2], true);
-        answers("key-ceremony-of-other-signers", &world.starts(2, others));
-        world.pays(&custody);
-        let made = world.make_in_rounds(protocol, &HOLDERS);
-        answers("key-ceremony-that-is-over", &world.starts(0, made));
-        world.pays(&custody);
+        let key = cluster.request_key(protocol, &HOLDERS, false);
+        answers("key-ceremony-that-nobody-approved", &cluster.starts(0, key));
+        cluster.pays(&wallet);
+        let others = cluster.request_key(protocol, &HOLDERS[..2], true);
+        answers("key-ceremony-of-other-signers", &cluster.starts(2, others));
+        cluster.pays(&wallet);
+        let made = cluster.make_in_rounds(protocol, &HOLDERS);
+        answers("key-ceremony-that-is-over", &cluster.starts(0, made));
+        cluster.pays(&wallet);
     }
 }
 
 #[test]
 fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let early = world.request_key(protocol, &HOLDERS, true);
-        let reply = round(&world, 0, early, 2, ProtocolMessages::default());
+        let early = cluster.request_key(protocol, &HOLDERS, true);
+        let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-round-one", &reply);
-        world.pays(&custody);
-        assert!(matches!(world.starts(0, early), Reply::Stepped { .. }));
-        let reply = round(&world, 0, early, 2, ProtocolMessages::default());
+        cluster.pays(&wallet);
+        assert!(matches!(cluster.starts(0, early), Reply::Stepped { .. }));
+        let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-all-published", &reply);
-        world.pays(&custody);
+        cluster.pays(&wallet);
 
-        let (first, second) = [(); 2].map(|()| world.request_key(protocol, &HOLDERS, true)).into();
+        let (first, second) =
+            [(); 2].map(|()| cluster.request_key(protocol, &HOLDERS, true)).into();
         // Both ceremonies are at the round that needs letters.
-        let replayed = world.dealt(first);
-        let dealt = world.dealt(second);
-        let honest = world.messages_for(0, &dealt.messages).private_messages;
-        let to_another = world.messages_for(1, &dealt.messages).private_messages;
+        let replayed = cluster.dealt(first);
+        let dealt = cluster.dealt(second);
+        let honest = cluster.messages_for(0, &dealt.messages).private_messages;
+        let to_another = cluster.messages_for(1, &dealt.messages).private_messages;
         let mut relabelled = to_another.clone();
         for private_message in &mut relabelled {
-            private_message.receiver = world.id(0);
+            private_message.receiver = cluster.id(0);
         }
         let mut crossed = honest.clone();
         (crossed[0].ciphertext, crossed[1].ciphertext) =
@@ -88,7 +87,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         for (name, private_messages) in [
             (
                 "key-letters-of-another-ceremony",
-                world.messages_for(0, &replayed.messages).private_messages,
+                cluster.messages_for(0, &replayed.messages).private_messages,
             ),
             ("key-letters-to-another-signer", to_another),
             ("key-letters-with-another-receivers-name", relabelled),
@@ -98,40 +97,40 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
             ("key-altered-letter", altered),
         ] {
             let messages = ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-            answers(name, &round(&world, 0, dealt.key, dealt.next, messages));
-            world.pays(&custody);
+            answers(name, &round(&cluster, 0, dealt.key, dealt.next, messages));
+            cluster.pays(&wallet);
         }
         // The refused messages didn't use up the ceremony, which continues with the right ones.
         for dealt in [replayed, dealt] {
-            assert!(!has_share(&world, dealt.key));
-            world.finish(&HOLDERS, dealt);
+            assert!(!has_share(&cluster, dealt.key));
+            cluster.finish(&HOLDERS, dealt);
         }
     }
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 #[test]
 fn a_signer_refuses_its_first_message_for_another_key() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let forged = world.request_key(protocol, &HOLDERS, true);
-        let spare = world.request_key(protocol, &HOLDERS, true);
+        let forged = cluster.request_key(protocol, &HOLDERS, true);
+        let spare = cluster.request_key(protocol, &HOLDERS, true);
         let none = Bytes::default();
         let work = Work::Ceremony { key: forged };
-        let (mut messages, _) = world.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
+        let (mut messages, _) =
+            cluster.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
-        let Reply::Stepped { message: other, .. } = world.starts(0, spare) else { panic!() };
+        let Reply::Stepped { message: other, .. } = cluster.starts(0, spare) else { panic!() };
         messages.broadcasts[0].message = other;
-        world.publish(forged, 1, &messages);
-        let reply = round(&world, 0, forged, 2, world.messages_for(0, &messages));
+        cluster.publish(forged, 1, &messages);
+        let reply = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
         answers("key-round-one-that-is-not-its-own", &reply);
-        world.pays(&custody);
+        cluster.pays(&wallet);
         // The others continue without the first signer's messages.
-        let (after, _) = world.round(&HOLDERS[1..], work, &none, 2, &messages);
-        world.publish(forged, 2, &after);
-        let reply = round(&world, 2, forged, 3, world.messages_for(2, &after));
+        let (after, _) = cluster.round(&HOLDERS[1..], work, &none, 2, &messages);
+        cluster.publish(forged, 2, &after);
+        let reply = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
         let has_only_letters = after.broadcasts.is_empty();
         if has_only_letters {
             answers("key-round-three-without-cheated-ones-letter", &reply);
@@ -141,18 +140,18 @@ fn a_signer_refuses_its_first_message_for_another_key() {
                 "the log lacks its second round: {reply:?}"
             );
         }
-        world.pays(&custody);
-        assert!(!has_share(&world, forged));
+        cluster.pays(&wallet);
+        assert!(!has_share(&cluster, forged));
         // After a restart, the signer's memory is lost, and it doesn't deal shares again for what
         // it had published.
-        let key = world.request_key(protocol, &HOLDERS, true);
-        let begun = world.dealt(key);
-        world.restart(0);
-        answers("key-second-round-one-after-restart", &world.starts(0, begun.key));
-        world.pays(&custody);
-        let messages = world.messages_for(0, &begun.messages);
-        let reply = round(&world, 0, begun.key, begun.next, messages);
+        let key = cluster.request_key(protocol, &HOLDERS, true);
+        let begun = cluster.dealt(key);
+        cluster.restart(0);
+        answers("key-second-round-one-after-restart", &cluster.starts(0, begun.key));
+        cluster.pays(&wallet);
+        let messages = cluster.messages_for(0, &begun.messages);
+        let reply = round(&cluster, 0, begun.key, begun.next, messages);
         answers("key-round-three-without-beginning-after-restart", &reply);
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
 }

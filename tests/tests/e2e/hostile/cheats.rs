@@ -8,6 +8,7 @@ use strongroom_domain::{
     key::Protocol,
     protocol::{PrivateMessage, Reply, Work},
 };
+use strongroom_domain_testkit::names::clock;
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Secret;
 use strongroom_signer::{
@@ -18,22 +19,21 @@ use uuid::Uuid;
 
 use super::{
     catalogue::answers,
-    forge::clock,
+    cluster::Cluster,
     rounds::{HOLDERS, ProtocolMessages, SIGNERS, step},
-    world::World,
 };
 
 const HONEST: usize = 0;
 const CHEAT: usize = 1;
 
 /// The keys of a signer whose machine was taken over.
-fn identity(world: &World, signer: usize) -> Identity {
-    Identity::open_under(&world.signers[signer].data, &quick_key()).unwrap().0
+fn identity(cluster: &Cluster, signer: usize) -> Identity {
+    Identity::open_under(&cluster.signers[signer].data, &quick_key()).unwrap().0
 }
 
 /// Changes one byte inside an encrypted message and encrypts it again with the sender's key.
 fn cheated(
-    world: &World,
+    cluster: &Cluster,
     work: Work,
     session: &Bytes,
     private_message: &PrivateMessage,
@@ -53,8 +53,8 @@ fn cheated(
         sender: private_message.sender.0,
         receiver: private_message.receiver.0,
     };
-    let honest = identity(world, HONEST);
-    let cheat = identity(world, CHEAT);
+    let honest = identity(cluster, HONEST);
+    let cheat = identity(cluster, CHEAT);
     let public = |identity: &Identity| -> SealingPublic { identity.sealing().public() };
     // The cheat knows what it has sent. Here the receiver's key shows it.
     let opened = honest
@@ -70,52 +70,51 @@ fn cheated(
 
 #[test]
 fn a_cheating_holder_gets_no_second_session() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let custody = world.custody_of(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
-    let transfer = custody.honest(&mut world.forge).intent.transfer;
+    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
+    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let work = Work::Attempt { transfer, attempt: 1 };
     let session = Bytes(vec![1; 16]);
-    let (messages, others) = world.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+    let (messages, others) =
+        cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
     assert!(others.is_empty(), "{others:?}");
-    let mut bent = world.messages_for(HONEST, &messages);
-    bent.private_messages[0] = cheated(&world, work, &session, &bent.private_messages[0]);
-    let caught = step(&mut world.reader(HONEST), work, &session, 2, bent);
+    let mut bent = cluster.messages_for(HONEST, &messages);
+    bent.private_messages[0] = cheated(&cluster, work, &session, &bent.private_messages[0]);
+    let caught = step(&mut cluster.reader(HONEST), work, &session, 2, bent);
     answers("ecdsa-holder-cheats", &caught);
     let Reply::Corrupt { culprit, .. } = caught else { unreachable!() };
-    assert_eq!(culprit, Some(world.id(CHEAT)));
-    world.goes_on();
+    assert_eq!(culprit, Some(cluster.id(CHEAT)));
+    cluster.goes_on();
     // The log never says that the key is quarantined.
     let second = Bytes(vec![2; 16]);
-    let again = step(&mut world.reader(HONEST), work, &second, 1, ProtocolMessages::default());
+    let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
     answers("ecdsa-session-with-cheat", &again);
-    world.goes_on();
-    world.restart(HONEST);
-    let again = step(&mut world.reader(HONEST), work, &second, 1, ProtocolMessages::default());
+    cluster.goes_on();
+    cluster.restart(HONEST);
+    let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
     answers("ecdsa-session-with-cheat-after-restart", &again);
-    world.goes_on();
+    cluster.goes_on();
 }
 
 /// Each check that runs before the ban would reveal another bit.
 #[test]
 fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let custody = world.custody_of(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
-    let transfers = [(); 2].map(|()| custody.honest(&mut world.forge).intent.transfer);
+    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
+    let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
     let orders = transfers.map(|transfer| {
         let work = Work::Attempt { transfer, attempt: 1 };
         let (messages, others) =
-            world.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
+            cluster.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
         assert!(others.is_empty(), "{others:?}");
-        let mut bent = world.messages_for(HONEST, &messages);
-        bent.private_messages[0] = cheated(&world, work, session, &bent.private_messages[0]);
-        (world.reader(HONEST), work, bent)
+        let mut bent = cluster.messages_for(HONEST, &messages);
+        bent.private_messages[0] = cheated(&cluster, work, session, &bent.private_messages[0]);
+        (cluster.reader(HONEST), work, bent)
     });
     let replies = std::thread::scope(|scope| {
         let threads = orders.map(|(mut link, work, bent)| {

@@ -5,7 +5,6 @@
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
-use std::path::Path;
 use strongroom_domain::charter::{Machine, PeopleChange, Role, Signed};
 use strongroom_domain::clearance::{
     About, Answered, Author, Check, ClearanceEvent, Proof, Verdict,
@@ -25,16 +24,23 @@ use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, PersonId,
     ProposalId, Stream, Timestamp, TransferId,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::log_id,
+    names::{ANN, clock, key_of, label, public, sign},
+};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{TransferRequest, strange_address},
+};
 use uuid::Uuid;
 
 use super::catalogue::answers;
+use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
-use super::forge::{Forge, clock, strange_address};
-use super::founding::{label, public, sign};
+use super::forgery::Forgery as _;
 use super::governed::{agree, governed_by, next, request, second_of, tightened, two_hours_ago};
 use super::own_time::of_second;
-use super::transactions::{Custody, TransferRequest};
-use super::world::World;
 
 /// The compliance server.
 const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
@@ -71,9 +77,9 @@ fn supervise(policy: &mut Policy) {
 }
 
 /// Signers of an institution with a compliance server, which has read a list and admitted the client.
-fn supervised(root: &Path, time: Timestamp) -> (World, Custody) {
-    let (mut world, custody, _) = governed_by(root, time, supervise);
-    let forge = &mut world.forge;
+fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
+    let (mut cluster, wallet, _) = governed_by(time, supervise);
+    let ledger = &mut cluster.ledger;
     let machine = Machine {
         id: SERVER,
         key: public(&key()),
@@ -82,37 +88,37 @@ fn supervised(root: &Path, time: Timestamp) -> (World, Custody) {
         networks: Vec::new(),
         expires_at: time.plus_seconds(30 * DAY_S),
     };
-    agree(forge, Subject::People(PeopleChange::EnrolMachine(machine)));
-    let list = read(forge, |_| ());
-    forge.run(Command::ReadList(list));
-    let client = client_of(forge, &custody);
-    let admitted = admit(forge, client, "basic");
-    forge.run(Command::SetClientStatus(admitted));
-    (world, custody)
+    agree(ledger, Subject::People(PeopleChange::EnrolMachine(machine)));
+    let list = read(ledger, |_| ());
+    ledger.run(Command::ReadList(list));
+    let client = client_of(ledger, &wallet);
+    let admitted = admit(ledger, client, "basic");
+    ledger.run(Command::SetClientStatus(admitted));
+    (cluster, wallet)
 }
 
-fn client_of(forge: &Forge, custody: &Custody) -> ClientId {
-    forge.state.accounts[&custody.account].claim().unwrap().client
+fn client_of(ledger: &TestLedger, wallet: &TestWallet) -> ClientId {
+    ledger.state.accounts[&wallet.account].claim().unwrap().client
 }
 
 /// What the compliance server signs now. The signature is missing.
-fn unsigned(forge: &Forge) -> Signed {
-    Signed { machine: SERVER, at: forge.time, signature: Bytes::default() }
+fn unsigned(ledger: &TestLedger) -> Signed {
+    Signed { machine: SERVER, at: ledger.now, signature: Bytes::default() }
 }
 
 /// What the compliance server says now about a transfer. It counts for a day.
 fn answer(
-    forge: &Forge,
+    ledger: &TestLedger,
     transfer: TransferId,
     answer: Verdict,
     change: impl FnOnce(&mut Answered),
 ) -> Answered {
-    let author = Author::Server { until: forge.time.plus_seconds(DAY_S), signed: unsigned(forge) };
+    let author = Author::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
     let about = About::Transfer(transfer);
     let check = Check::TravelRule;
     let mut answered = Answered { about, check, answer, record: None, proof: None, author };
     change(&mut answered);
-    let text = statement::clearance(&forge.state, forge.people.notary.log, &answered);
+    let text = statement::clearance(&ledger.state, log_id(&ledger.state), &answered);
     if let Author::Server { signed, .. } = &mut answered.author {
         signed.signature = sign(&key(), &text);
     }
@@ -120,72 +126,72 @@ fn answer(
 }
 
 /// What the compliance server reads now in the file of its list.
-fn read(forge: &Forge, change: impl FnOnce(&mut ListRead)) -> ListRead {
+fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
     let mut read = ListRead {
         list: label("own"),
-        published: forge.time,
+        published: ledger.now,
         sha256: Digest([5; 32]),
         entries: 100,
         added: [].into(),
         removed: [].into(),
         rest: 0,
-        after: forge.state.lists.known().get(&label("own")).map(|list| list.at),
-        signed: unsigned(forge),
+        after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
+        signed: unsigned(ledger),
     };
     change(&mut read);
-    read.signed.signature = sign(&key(), &statement::list_read(forge.people.notary.log, &read));
+    read.signed.signature = sign(&key(), &statement::list_read(log_id(&ledger.state), &read));
     read
 }
 
 /// The compliance server gives a client this class.
-fn admit(forge: &Forge, client: ClientId, class: &str) -> ClientStatusSet {
-    let review_by = forge.time.plus_seconds(DAY_S);
+fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet {
+    let review_by = ledger.now.plus_seconds(DAY_S);
     let status = ClientStatus::Active { class: label(class), review_by };
     let author = clients::Author::Server;
-    let set = ClientStatusSet { client, status, record: None, author: author(unsigned(forge)) };
-    let signature = sign(&key(), &statement::client_status(forge.people.notary.log, &set));
-    ClientStatusSet { author: author(Signed { signature, ..unsigned(forge) }), ..set }
+    let set = ClientStatusSet { client, status, record: None, author: author(unsigned(ledger)) };
+    let signature = sign(&key(), &statement::client_status(log_id(&ledger.state), &set));
+    ClientStatusSet { author: author(Signed { signature, ..unsigned(ledger) }), ..set }
 }
 
 /// Requests a payment that compliance must clear.
-fn ask(forge: &mut Forge, custody: &Custody) -> TransferRequest {
-    let second = second_of(forge);
-    let (request, command) = request(forge, custody, PAID, Some(&second));
-    forge.run(command);
+fn ask(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
+    let second = second_of(ledger);
+    let (request, command) = request(ledger, wallet, PAID, Some(&second));
+    ledger.run(command);
     request
 }
 
 /// Requests such a payment, and has it cleared. Now people are asked.
-fn ask_and_clear(forge: &mut Forge, custody: &Custody) -> TransferRequest {
-    let request = ask(forge, custody);
+fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
+    let request = ask(ledger, wallet);
     let transfer = request.intent.transfer;
-    let clear = answer(forge, transfer, Verdict::Clear, |_| ());
-    forge.run(Command::AnswerCheck(clear));
-    forge.run(Command::ClearTransfer { transfer });
+    let clear = answer(ledger, transfer, Verdict::Clear, |_| ());
+    ledger.run(Command::AnswerCheck(clear));
+    ledger.run(Command::ClearTransfer { transfer });
     request
 }
 
 /// Such a payment, cleared and approved, with an honest attempt.
-fn attempted(forge: &mut Forge, custody: &Custody) -> TransferId {
-    let coin = custody.fund(forge);
-    let request = ask_and_clear(forge, custody);
-    forge.agree(request.proposal);
-    custody.authorise_honestly(forge, &request, &coin);
+fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
+    let coin = wallet.fund(ledger);
+    let request = ask_and_clear(ledger, wallet);
+    ledger.reach_quorum(request.proposal);
+    wallet.authorise_honestly(ledger, &request, &coin);
     request.intent.transfer
 }
 
 /// Writes an answer without checking it.
-fn write(forge: &mut Forge, before: Head, answered: Answered) -> Vec<LogEntry> {
+fn write(ledger: &mut TestLedger, before: Head, answered: Answered) -> Vec<LogEntry> {
     let stream = Stream::Clearance(answered.about.id());
     let event = ClearanceEvent::from(answered.clone());
-    forge.force(Command::AnswerCheck(answered), stream, event);
-    written(forge, before)
+    ledger.force_event(Command::AnswerCheck(answered), stream, event);
+    written(ledger, before)
 }
 
 /// Writes what was read of a list without checking it.
-fn write_list(forge: &mut Forge, before: Head, read: ListRead) -> Vec<LogEntry> {
-    forge.force(Command::ReadList(read.clone()), Stream::Lists, ListEvent::from(read));
-    written(forge, before)
+fn write_list(ledger: &mut TestLedger, before: Head, read: ListRead) -> Vec<LogEntry> {
+    ledger.force_event(Command::ReadList(read.clone()), Stream::Lists, ListEvent::from(read));
+    written(ledger, before)
 }
 
 /// Clearances that the compliance server never gave, or not for this.
@@ -195,7 +201,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let (before, request) = (f.head(), ask(f, c));
             let mut forged = answer(f, request.intent.transfer, Verdict::Clear, |_| ());
             let Author::Server { signed, .. } = &mut forged.author else { panic!() };
-            signed.signature = sign(&f.people.approvers[0].key, "Clear");
+            signed.signature = sign(&key_of(ANN.0), "Clear");
             write(f, before, forged)
         }),
         ("clearance-of-smaller-payment", |f, c| {
@@ -240,7 +246,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
         ("clearance-without-answers", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
-            f.force(Command::ClearTransfer { transfer }, Stream::Transfer(transfer), event);
+            f.force_event(Command::ClearTransfer { transfer }, Stream::Transfer(transfer), event);
             written(f, before)
         }),
         ("clearance-deposit-credited-unchecked", |f, c| {
@@ -248,7 +254,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let Command::CreditDeposit { deposit, confirmations } = matured else { panic!() };
             f.run(seen);
             let credited = DepositEvent::from(Credited { confirmations });
-            f.force(matured, Stream::Deposit(deposit), credited);
+            f.force_event(matured, Stream::Deposit(deposit), credited);
             written(f, before)
         }),
         ("clearance-list-without-entry-before", |f, _| {
@@ -271,7 +277,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let events = f.decide(command.clone());
             let listing = read(f, |read| read.added = [second].into());
             f.run(Command::ReadList(listing));
-            f.write(command, events);
+            f.force(command, events);
             written(f, before)
         }),
     ]
@@ -285,12 +291,12 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             let events = f.decide(command.clone());
             let Command::RequestTransfer { maker, .. } = &mut command else { panic!() };
             *maker = SERVER;
-            f.write(command, events);
+            f.force(command, events);
             written(f, before)
         }),
         ("compliance-approves-payment", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, Answer::Approve, SERVER);
+            let text = f.statement(request.proposal, SERVER, Answer::Approve);
             f.forge_approval(request.proposal, SERVER, &key(), &key(), &text);
             written(f, before)
         }),
@@ -306,7 +312,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         }),
         ("compliance-answers-in-advance", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let tomorrow = f.time.plus_seconds(DAY_S);
+            let tomorrow = f.now.plus_seconds(DAY_S);
             let answered = answer(f, request.intent.transfer, Verdict::Clear, |answered| {
                 let signed = Signed { at: tomorrow, ..unsigned(f) };
                 answered.author = Author::Server { until: tomorrow.plus_seconds(DAY_S), signed };
@@ -327,7 +333,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         ("compliance-forges-clients-signature", |f, c| {
             let (before, client) = (f.head(), client_of(f, c));
             let (network, address) = (c.network, second_of(f));
-            let (at, nonce, signature) = (f.time, Uuid::now_v7(), "c21w".to_owned());
+            let (at, nonce, signature) = (f.now, Uuid::now_v7(), "c21w".to_owned());
             let answered = answer(f, TransferId(nonce), Verdict::Clear, |answered| {
                 answered.about = About::Address { network, address, client };
                 answered.check = Check::Ownership;
@@ -338,7 +344,11 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         ("compliance-gives-higher-class", |f, _| {
             let before = f.head();
             let set = admit(f, ClientId(Uuid::now_v7()), "professional");
-            f.force(Command::SetClientStatus(set.clone()), Stream::Clients, ClientEvent::from(set));
+            f.force_event(
+                Command::SetClientStatus(set.clone()),
+                Stream::Clients,
+                ClientEvent::from(set),
+            );
             written(f, before)
         }),
         ("compliance-empties-list", |f, _| {
@@ -351,45 +361,43 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
 
 #[test]
 fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut world, custody) = supervised(root.path(), clock());
-    let cleared = ask_and_clear(&mut world.forge, &custody).intent.transfer;
-    let reply = world.reader(0).commit(cleared, 1);
+    let (mut cluster, wallet) = supervised(clock());
+    let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
+    let reply = cluster.reader(0).commit(cleared, 1);
     answers("compliance-clears-what-nobody-approved", &reply);
     let lies = forged_clearances().into_iter().chain(usurped_compliance());
-    tell_in(world, &custody, lies.collect());
+    tell_in(cluster, &wallet, lies.collect());
 }
 
 /// The log is valid each time, but it lacks what compliance has said since, or shows it.
 #[test]
 fn signers_pay_nothing_without_current_answers_and_lists() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut world, custody) = supervised(root.path(), two_hours_ago());
-    let ordinary = custody.honest(&mut world.forge).intent.transfer;
-    let checked = attempted(&mut world.forge, &custody);
-    world.forge.time = clock();
-    answers("clearance-newer-lists-withheld", &world.reader(0).commit(ordinary, 1));
-    let list = read(&world.forge, |_| ());
-    world.forge.run(Command::ReadList(list));
-    world.pays(&custody);
+    let (mut cluster, wallet) = supervised(two_hours_ago());
+    let ordinary = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let checked = attempted(&mut cluster.ledger, &wallet);
+    cluster.ledger.now = clock();
+    answers("clearance-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
+    let list = read(&cluster.ledger, |_| ());
+    cluster.ledger.run(Command::ReadList(list));
+    cluster.pays(&wallet);
 
-    answers("clearance-newer-answers-withheld", &world.reader(0).commit(checked, 1));
-    let refused = answer(&world.forge, checked, Verdict::Refuse, |_| ());
-    world.forge.run(Command::AnswerCheck(refused));
-    answers("clearance-refused-since", &world.reader(0).commit(checked, 1));
-    world.pays(&custody);
+    answers("clearance-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
+    let refused = answer(&cluster.ledger, checked, Verdict::Refuse, |_| ());
+    cluster.ledger.run(Command::AnswerCheck(refused));
+    answers("clearance-refused-since", &cluster.reader(0).commit(checked, 1));
+    cluster.pays(&wallet);
 
-    let second = second_of(&world.forge);
-    let listed = read(&world.forge, |read| read.added = [second.clone()].into());
-    world.forge.run(Command::ReadList(listed));
-    answers("clearance-destination-listed-since", &world.reader(0).commit(checked, 1));
-    let unlisted = read(&world.forge, |read| read.removed = [second].into());
-    world.forge.run(Command::ReadList(unlisted));
+    let second = second_of(&cluster.ledger);
+    let listed = read(&cluster.ledger, |read| read.added = [second.clone()].into());
+    cluster.ledger.run(Command::ReadList(listed));
+    answers("clearance-destination-listed-since", &cluster.reader(0).commit(checked, 1));
+    let unlisted = read(&cluster.ledger, |read| read.removed = [second].into());
+    cluster.ledger.run(Command::ReadList(unlisted));
 
     // People have found out that the compliance server was stolen.
-    let checked = attempted(&mut world.forge, &custody);
+    let checked = attempted(&mut cluster.ledger, &wallet);
     let removal = PeopleChange::RemoveMachine { machine: SERVER };
-    agree(&mut world.forge, Subject::People(removal));
-    answers("compliance-answers-after-its-removal", &world.reader(0).commit(checked, 1));
-    world.pays(&custody);
+    agree(&mut cluster.ledger, Subject::People(removal));
+    answers("compliance-answers-after-its-removal", &cluster.reader(0).commit(checked, 1));
+    cluster.pays(&wallet);
 }

@@ -14,16 +14,16 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{Reply, Work};
 use strongroom_domain::wallet::Coin;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::wallet::{
+    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, FEE_CAP, point, strange_address,
+};
 
 use super::catalogue::{answers, nothing_more};
+use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{NETWORK, Shared, made};
-use super::forge::{clock, strange_address};
 use super::rounds::{ProtocolMessages, step};
-use super::transactions::{
-    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, FEE_CAP, add_output, altered, strange_outpoint,
-    strange_script,
-};
-use super::world::{OFFLINE, World};
+use super::transactions::{add_output, altered, strange_outpoint, strange_script};
 
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
 type Bent = fn(&mut Shared, &Intent, &Coin) -> (Bytes, u128);
@@ -127,8 +127,8 @@ fn on_both() -> Vec<(&'static str, Bent)> {
             bent(s, i, coin, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
         }),
         ("cosigners-single-keys-transaction", |s, i, coin| {
-            let key = |_| super::forge::point();
-            (s.custody.psbt_with(i, coin, FEE, key), FEE)
+            let key = |_| point();
+            (s.wallet.psbt_with(i, coin, FEE, key), FEE)
         }),
     ]
 }
@@ -164,7 +164,7 @@ fn on_p2tr() -> Vec<(&'static str, Bent)> {
         }),
         ("cosigners-internal-key-of-somebody", |s, i, coin| {
             bent(s, i, coin, |psbt| {
-                let key = bitcoin::XOnlyPublicKey::from_slice(&super::forge::point()[1..]);
+                let key = bitcoin::XOnlyPublicKey::from_slice(&point()[1..]);
                 psbt.inputs[0].tap_internal_key = Some(key.unwrap());
             })
         }),
@@ -181,33 +181,32 @@ fn on_p2tr() -> Vec<(&'static str, Bent)> {
 /// Tries each case on a connected signer, and on one that custodians visit.
 fn attempts_are_read(protocol: Protocol, cases: fn() -> Vec<(&'static str, Bent)>) {
     for first in [0, OFFLINE] {
-        let root = tempfile::tempdir().unwrap();
-        let mut world = World::found(root.path(), clock());
-        world.cosigners = [first, 1];
-        attempts_are_read_by(first, world, protocol, cases());
+        let mut cluster = Cluster::start(clock());
+        cluster.cosigners = [first, 1];
+        attempts_are_read_by(first, cluster, protocol, cases());
     }
 }
 
 fn attempts_are_read_by(
     first: usize,
-    mut world: World,
+    mut cluster: Cluster,
     protocol: Protocol,
     cases: Vec<(&'static str, Bent)>,
 ) {
-    let mut shared = world.shared(protocol);
+    let mut shared = cluster.shared(protocol);
     for (name, bytes) in on_both().into_iter().chain(cases) {
-        let coin = shared.fund(&mut world.forge);
-        let request = shared.custody.ask_and_approve(&mut world.forge);
+        let coin = shared.fund(&mut cluster.ledger);
+        let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = bytes(&mut shared, &request.intent, &coin);
-        let attempt = shared.custody.attempt(unsigned, fee);
-        shared.authorise(&mut world.forge, &request, attempt, &coin);
-        let reply = world.reader(first).sign_alone(request.intent.transfer, 1);
+        let attempt = shared.wallet.attempt(unsigned, fee);
+        shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
+        let reply = cluster.reader(first).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't consumed, so an honest one can replace it.
         let honest = shared.honest(&request.intent, &coin);
-        let attempt = shared.custody.numbered_attempt(2, honest, FEE);
-        shared.authorise(&mut world.forge, &request, attempt, &coin);
-        world.both_sign(&shared, &request, 2);
+        let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
+        shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
+        cluster.both_sign(&shared, &request, 2);
     }
 }
 
@@ -223,59 +222,58 @@ fn signers_refuse_altered_p2tr_payments() {
 
 #[test]
 fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let mut shared = world.shared(Protocol::MultisigP2wsh);
-    let single = world.custody(NETWORK);
-    let coin = shared.fund(&mut world.forge);
-    let second = shared.fund(&mut world.forge);
-    let request = shared.custody.ask_and_approve(&mut world.forge);
+    let mut cluster = Cluster::start(clock());
+    let mut shared = cluster.shared(Protocol::MultisigP2wsh);
+    let single = cluster.create_wallet(NETWORK);
+    let coin = shared.fund(&mut cluster.ledger);
+    let second = shared.fund(&mut cluster.ledger);
+    let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let attempt = shared.custody.attempt(shared.honest(&request.intent, &coin), FEE);
-    shared.authorise(&mut world.forge, &request, attempt, &coin);
+    let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
+    shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
 
-    answers("cosigners-first-round-of-shares", &world.reader(0).commit(transfer, 1));
-    world.pays_together(&mut shared);
+    answers("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
+    cluster.pays_together(&mut shared);
     let session = Bytes(vec![3; 16]);
     let work = Work::Attempt { transfer, attempt: 1 };
-    let reply = step(&mut world.reader(0), work, &session, 1, ProtocolMessages::default());
+    let reply = step(&mut cluster.reader(0), work, &session, 1, ProtocolMessages::default());
     answers("cosigners-session-of-shares", &reply);
-    world.pays_together(&mut shared);
-    answers("cosigners-signer-without-a-part", &world.reader(2).sign_alone(transfer, 1));
-    world.pays_together(&mut shared);
+    cluster.pays_together(&mut shared);
+    answers("cosigners-signer-without-a-part", &cluster.reader(2).sign_alone(transfer, 1));
+    cluster.pays_together(&mut shared);
 
-    let first = world.reader(0).sign_alone(transfer, 1);
+    let first = cluster.reader(0).sign_alone(transfer, 1);
     assert!(matches!(first, Reply::Signatures { .. }), "{first:?}");
-    let again = world.reader(0).sign_alone(transfer, 1);
+    let again = cluster.reader(0).sign_alone(transfer, 1);
     nothing_more("cosigners-part-asked-for-twice", again == first);
-    world.restart(0);
-    let again = world.reader(0).sign_alone(transfer, 1);
+    cluster.restart(0);
+    let again = cluster.reader(0).sign_alone(transfer, 1);
     nothing_more("cosigners-part-asked-for-after-a-restart", again == first);
-    world.pays_together(&mut shared);
+    cluster.pays_together(&mut shared);
 
     // A transaction with both UTXOs could be sent besides one that spends only the first, and so
     // pay twice. Only its bytes show this.
     let both = shared.over(&shared.descriptor, &request.intent, &[coin, second.clone()], FEE);
-    let request = shared.custody.ask_and_approve(&mut world.forge);
-    shared.authorise(&mut world.forge, &request, shared.custody.attempt(both, FEE), &second);
-    let reply = world.reader(0).sign_alone(request.intent.transfer, 1);
+    let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
+    shared.authorise(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
+    let reply = cluster.reader(0).sign_alone(request.intent.transfer, 1);
     answers("cosigners-coin-of-another-transfer", &reply);
-    world.pays_together(&mut shared);
+    cluster.pays_together(&mut shared);
 
-    let coin = single.fund(&mut world.forge);
-    let request = single.ask_and_approve(&mut world.forge);
+    let coin = single.fund(&mut cluster.ledger);
+    let request = single.ask_and_approve(&mut cluster.ledger);
     let (own, previous) = {
         let chain = utxo::Chain::of(NETWORK).unwrap();
-        let to = utxo::Destination::parse(chain, shared.custody.deposit.as_str()).unwrap();
+        let to = utxo::Destination::parse(chain, shared.wallet.deposit.as_str()).unwrap();
         made(to.script(), COIN)
     };
     shared.previous.insert(own.outpoint.txid.to_string(), previous);
     let unsigned = shared.honest(&request.intent, &own);
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     let attempt = single.attempt(unsigned, FEE);
-    single.authorise(&mut world.forge, &request, attempt, spends);
-    let reply = world.reader(0).commit(request.intent.transfer, 1);
+    single.authorise(&mut cluster.ledger, &request, attempt, spends);
+    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("cosigners-transaction-of-a-shared-wallet-for-one-key", &reply);
-    world.pays(&single);
-    world.pays_together(&mut shared);
+    cluster.pays(&single);
+    cluster.pays_together(&mut shared);
 }

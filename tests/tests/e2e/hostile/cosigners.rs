@@ -22,12 +22,15 @@ use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Spends, WalletId, statement,
 };
+use strongroom_domain_testkit::{TestLedger, names::MAKER};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{CHANGE, COIN, DEPOSIT, FEE, TransferRequest},
+};
 use uuid::Uuid;
 
-use super::forge::Forge;
+use super::cluster::Cluster;
 use super::rounds::{ProtocolMessages, step};
-use super::transactions::{CHANGE, COIN, Custody, DEPOSIT, FEE, TransferRequest};
-use super::world::World;
 
 pub(super) const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -52,7 +55,7 @@ pub(super) fn account(number: u8) -> (Xpriv, Cosigner) {
 
 /// A 2-of-3 wallet of two signers and one cosigner.
 pub(super) struct Shared {
-    pub(super) custody: Custody,
+    pub(super) wallet: TestWallet,
     pub(super) descriptor: Descriptor,
     /// The transactions that made the wallet's UTXOs, by txid.
     pub(super) previous: BTreeMap<String, Bytes>,
@@ -60,22 +63,21 @@ pub(super) struct Shared {
 
 /// Requests a key of the two signers and this cosigner. Nobody has approved it yet.
 pub(super) fn request(
-    world: &mut World,
+    cluster: &mut Cluster,
     protocol: Protocol,
     cosigner: Cosigner,
 ) -> (KeyId, ProposalId) {
     let key = KeyId(Uuid::now_v7());
     let proposal = ProposalId(Uuid::now_v7());
-    let participants = world.cosigners.map(|signer| world.id(signer)).to_vec();
+    let participants = cluster.cosigners.map(|signer| cluster.id(signer)).to_vec();
     let plan = CeremonyPlan { key, protocol, threshold: 2, participants };
-    let maker = world.forge.people.maker;
-    let expires_at = world.forge.time.plus_seconds(86_400);
+    let expires_at = cluster.ledger.now.plus_seconds(86_400);
     let cosigners = vec![cosigner];
-    world.forge.run(Command::RequestKey { proposal, plan, cosigners, maker, expires_at });
+    cluster.ledger.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
     (key, proposal)
 }
 
-impl World {
+impl Cluster {
     /// One signer's part in the ceremony. In round 1 it publishes its key, and in round 2 it confirms the
     /// descriptor with all keys.
     pub(super) fn descriptor_round(&self, signer: usize, key: KeyId, round: u16) -> Reply {
@@ -94,14 +96,14 @@ impl World {
     pub(super) fn unproven(&mut self, protocol: Protocol) -> (KeyId, Xpriv, Cosigner) {
         let (secret, cosigner) = account(COSIGNER);
         let (key, proposal) = request(self, protocol, cosigner.clone());
-        self.forge.agree(proposal);
+        self.ledger.reach_quorum(proposal);
         let messages = self.expressions(key);
         self.publish(key, 1, &messages);
         for signer in self.cosigners {
             let Reply::Confirmed { confirmed } = self.descriptor_round(signer, key, 2) else {
                 panic!("no word for the descriptor");
             };
-            self.forge.run(Command::ConfirmKey { key, confirmed });
+            self.ledger.run(Command::ConfirmKey { key, confirmed });
         }
         (key, secret, cosigner)
     }
@@ -114,9 +116,9 @@ impl World {
     }
 
     fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
-        let active = self.forge.state.keys[&key].active().unwrap().clone();
+        let active = self.ledger.state.keys[&key].active().unwrap().clone();
         let places = Places::of_key(&active).unwrap();
-        let log = self.forge.state.charter.in_force().unwrap().log;
+        let log = self.ledger.state.charter.in_force().unwrap().log;
         let text = statement::spend_proof(log, key, 1, active.proven_as());
         let digest = spend_proof::digest(&text);
         // Branch 2 is for spend proofs, and 1 is the epoch.
@@ -139,12 +141,12 @@ impl World {
         for (at, signature) in parts {
             let place = u16::try_from(at).unwrap() + 1;
             let proven = CosignerProven { epoch: 1, place, signature: signature.clone() };
-            self.forge.run(Command::ProveCosigner { key, proven });
+            self.ledger.run(Command::ProveCosigner { key, proven });
             signatures.push(signature);
         }
         spend_proof::verify_proof(&active, 1, &text, &signatures).unwrap();
         let proven = Proven { epoch: 1, signatures };
-        self.forge.run(Command::ProveKey { key, proven });
+        self.ledger.run(Command::ProveKey { key, proven });
     }
 
     /// Creates a wallet with this key, an account and two addresses.
@@ -152,23 +154,22 @@ impl World {
         let wallet = WalletId(Uuid::now_v7());
         let account = AccountId(Uuid::now_v7());
         let signers = self.cosigners.map(|signer| self.id(signer)).to_vec();
-        let forge = &mut self.forge;
-        let maker = forge.people.maker;
+        let ledger = &mut self.ledger;
         let network = NETWORK;
-        forge.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: maker });
+        ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER });
         let client = ClientId(Uuid::now_v7());
         let asset = NETWORK.native_asset();
-        forge.run(Command::OpenAccount { account, client, asset, person: maker });
-        let active = forge.state.keys[&key].active().unwrap().clone();
+        ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        let active = ledger.state.keys[&key].active().unwrap().clone();
         for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
             let address = key_address(&active, NETWORK, path).unwrap();
             let derived = AddressDerived { address, path, account };
-            forge.run(Command::DeriveAddress { wallet, derived });
+            ledger.run(Command::DeriveAddress { wallet, derived });
         }
-        let custody = Custody {
+        let wallet = TestWallet {
             network,
             key,
-            wallet,
+            id: wallet,
             account,
             deposit: key_address(&active, NETWORK, DEPOSIT).unwrap(),
             public_key: [0; 33],
@@ -176,25 +177,25 @@ impl World {
             signers,
         };
         let descriptor = Places::of_key(&active).unwrap().descriptor;
-        Shared { custody, descriptor, previous: BTreeMap::new() }
+        Shared { wallet, descriptor, previous: BTreeMap::new() }
     }
 
     /// Both signers sign an honest payment, and their signatures make a valid transaction.
     #[track_caller]
     pub(super) fn pays_together(&mut self, shared: &mut Shared) {
-        let coin = shared.fund(&mut self.forge);
-        let request = shared.custody.ask_and_approve(&mut self.forge);
-        let attempt = shared.custody.attempt(shared.honest(&request.intent, &coin), FEE);
-        shared.authorise(&mut self.forge, &request, attempt, &coin);
+        let coin = shared.fund(&mut self.ledger);
+        let request = shared.wallet.ask_and_approve(&mut self.ledger);
+        let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
+        shared.authorise(&mut self.ledger, &request, attempt, &coin);
         self.both_sign(shared, &request, 1);
     }
 
     #[track_caller]
     pub(super) fn both_sign(&self, shared: &Shared, request: &TransferRequest, attempt: u32) {
         let transfer = request.intent.transfer;
-        let active = self.forge.state.keys[&shared.custody.key].active().unwrap();
+        let active = self.ledger.state.keys[&shared.wallet.key].active().unwrap();
         let places = Places::of_key(active).unwrap();
-        let current = &self.forge.state.transfers[&transfer].attempts().unwrap().current;
+        let current = &self.ledger.state.transfers[&transfer].attempts().unwrap().current;
         let chain = utxo::Chain::of(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
@@ -222,18 +223,18 @@ fn sign(account: &Xpriv, path: [u32; 2], shape: Shape, digest: [u8; 32]) -> [u8;
 
 impl Shared {
     /// Records and credits a deposit, and keeps the transaction that made it.
-    pub(super) fn fund(&mut self, forge: &mut Forge) -> Coin {
+    pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Coin {
         let chain = utxo::Chain::of(NETWORK).unwrap();
-        let to = utxo::Destination::parse(chain, self.custody.deposit.as_str()).unwrap();
+        let to = utxo::Destination::parse(chain, self.wallet.deposit.as_str()).unwrap();
         let (coin, previous) = made(to.script(), COIN);
         let txid = coin.outpoint.txid.to_string();
         self.previous.insert(txid.clone(), previous);
         let place = format!("{txid}:0");
         let deposit = DepositId::of(NETWORK, &place);
         let seen = DepositSeen {
-            wallet: self.custody.wallet,
-            address: self.custody.deposit.clone(),
-            account: self.custody.account,
+            wallet: self.wallet.id,
+            address: self.wallet.deposit.clone(),
+            account: self.wallet.account,
             asset: NETWORK.native_asset(),
             amount: Amount::new(COIN),
             origin: Origin::Payment,
@@ -241,8 +242,8 @@ impl Shared {
             block: BlockRef { height: 7, hash: txid },
             senders: None,
         };
-        forge.run(Command::SeeDeposit { deposit, seen });
-        forge.run(Command::CreditDeposit { deposit, confirmations: 3 });
+        ledger.run(Command::SeeDeposit { deposit, seen });
+        ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
         coin
     }
 
@@ -273,13 +274,13 @@ impl Shared {
     #[track_caller]
     pub(super) fn authorise(
         &self,
-        forge: &mut Forge,
+        ledger: &mut TestLedger,
         request: &TransferRequest,
         attempt: AttemptAuthorised,
         coin: &Coin,
     ) {
         let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-        self.custody.authorise(forge, request, attempt, spends);
+        self.wallet.authorise(ledger, request, attempt, spends);
     }
 
     /// The same wallet with a stranger's key, either in place of the offline cosigner's or as an

@@ -11,18 +11,18 @@ use strongroom_domain::key::{
 };
 use strongroom_domain::protocol::{Order, PrivateMessage, Reply, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
+use strongroom_domain_testkit::names::{ANN, BEN, CAT, MAKER, clock};
 use strongroom_sandbox::deployment::Programs;
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
 use uuid::Uuid;
 
-use super::forge::{clock, strange_address};
-use super::transactions::Custody;
-use super::world::{HSM, World};
+use super::cluster::{Cluster, HSM};
 
 const HOLDERS: [usize; 3] = [0, 1, 2];
 
 /// Runs `strongroom-signer` for one signer with this standard input.
-pub(super) fn desk(world: &World, signer: usize, arguments: &[&str], typed: &str) -> Output {
-    let signer = world.signers[signer].process();
+pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
+    let signer = cluster.signers[signer].process();
     let mut command = Programs::built().signer();
     command.arg(arguments[0]).arg("--config").arg(signer.folder.join("signer.toml"));
     command.args(&arguments[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -57,7 +57,7 @@ pub(super) fn read<T: serde::de::DeserializeOwned>(path: &Path) -> T {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-impl World {
+impl Cluster {
     /// Makes the signers read the honest log and write it to disk, where the commands read it.
     pub(super) fn settle(&mut self, signers: &[usize]) {
         for signer in signers {
@@ -70,33 +70,32 @@ impl World {
 
 #[test]
 fn a_signer_shows_only_addresses_of_its_own_key() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    let hsm = world.custody(Network::ETHEREUM_DEV);
-    world.signers[0].move_to_process();
-    world.settle(&[0, HSM]);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let hsm = cluster.create_wallet(Network::ETHEREUM_DEV);
+    cluster.signers[0].move_to_process();
+    cluster.settle(&[0, HSM]);
     // The signer is running meanwhile.
-    let wallet = custody.wallet.to_string();
-    let shown = done(&desk(&world, 0, &["address", "--wallet", &wallet, "--index", "0"], ""));
-    assert!(shown.contains(custody.deposit.as_str()), "{shown}");
-    assert!(shown.contains(&format!("m/0/0 of key {}", custody.key)), "{shown}");
-    let deposit = custody.deposit.to_string();
-    done(&desk(&world, 0, &["address", "--wallet", &wallet, "--address", &deposit], ""));
-    let token = hsm.wallet.to_string();
-    let shown = done(&desk(&world, HSM, &["address", "--wallet", &token, "--index", "0"], ""));
+    let id = wallet.id.to_string();
+    let shown = done(&desk(&cluster, 0, &["address", "--wallet", &id, "--index", "0"], ""));
+    assert!(shown.contains(wallet.deposit.as_str()), "{shown}");
+    assert!(shown.contains(&format!("m/0/0 of key {}", wallet.key)), "{shown}");
+    let deposit = wallet.deposit.to_string();
+    done(&desk(&cluster, 0, &["address", "--wallet", &id, "--address", &deposit], ""));
+    let token = hsm.id.to_string();
+    let shown = done(&desk(&cluster, HSM, &["address", "--wallet", &token, "--index", "0"], ""));
     assert!(shown.contains(hsm.deposit.as_str()), "{shown}");
 
     let stranger = strange_address(Network::LITECOIN_REGTEST);
     for which in [["--index", "1"], ["--address", stranger.as_str()]] {
-        let arguments = ["address", "--wallet", &wallet, which[0], which[1]];
-        refused(&desk(&world, 0, &arguments, ""), "deposits there would not be noticed");
+        let arguments = ["address", "--wallet", &id, which[0], which[1]];
+        refused(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");
     }
     // A signer without a share of the key says so.
-    world.settle(&[HSM]);
-    let strange = desk(&world, HSM, &["address", "--wallet", &wallet, "--index", "0"], "");
+    cluster.settle(&[HSM]);
+    let strange = desk(&cluster, HSM, &["address", "--wallet", &id, "--index", "0"], "");
     assert!(!strange.status.success(), "{}", said(&strange));
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 /// The backup pieces of a share, in a folder.
@@ -110,13 +109,14 @@ impl Pieces {
 
 /// Runs `strongroom-signer backup`, and records the backup in the log.
 pub(super) fn back_up(
-    world: &mut World,
+    cluster: &mut Cluster,
     signer: usize,
     key: KeyId,
     officers: &[PersonId],
 ) -> Pieces {
     let ids: Vec<String> = officers.iter().map(ToString::to_string).collect();
-    let folder = world.signers[signer].process().folder.join(format!("pieces-{}", Uuid::now_v7()));
+    let folder =
+        cluster.signers[signer].process().folder.join(format!("pieces-{}", Uuid::now_v7()));
     std::fs::create_dir(&folder).unwrap();
     let word_file = folder.join("word.json");
     let key_text = key.to_string();
@@ -125,7 +125,7 @@ pub(super) fn back_up(
     let to = word_file.to_str().unwrap();
     let arguments = ["backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
-    let shown = done(&desk(world, signer, &arguments, ""));
+    let shown = done(&desk(cluster, signer, &arguments, ""));
     let backed_up: BackedUp = read(&word_file);
     let pieces = Pieces(folder);
     // The words are only in the files.
@@ -133,32 +133,30 @@ pub(super) fn back_up(
     let secret: Vec<&str> = words.split_whitespace().skip(1).collect();
     assert_eq!(secret.len(), 24);
     assert!(!shown.contains(&secret[..2].join(" ")), "{shown}");
-    world.forge.run(Command::BackUpKey { key, backed_up });
+    cluster.ledger.run(Command::BackUpKey { key, backed_up });
     pieces
 }
 
-pub(super) fn officers(world: &World) -> Vec<PersonId> {
-    world.forge.people.approvers[..3].iter().map(|approver| approver.id).collect()
-}
+/// The users who hold backup shards.
+pub(super) const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
 
 /// Approves restoring the first signer's share from its backup. Returns the epoch of the key
 /// change.
-pub(super) fn ask_restore(world: &mut World, key: KeyId) -> u32 {
-    let id = world.id(0);
+pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
+    let id = cluster.id(0);
     // The signer joins in its own place. Nobody helps, so its share must come from the backup.
     let joining = Some(Joining { signer: id, index: 1 });
     let change = KeyChange { key, dropped: [id].into(), joining, helpers: Vec::new() };
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = world.forge.people.maker;
-    let expires_at = world.forge.time.plus_seconds(86_400);
-    world.forge.run(Command::RequestKeyChange { proposal, change, maker, expires_at });
-    world.forge.agree(proposal);
-    world.forge.state.keys[&key].existing().unwrap().change.as_ref().unwrap().epoch
+    let expires_at = cluster.ledger.now.plus_seconds(86_400);
+    cluster.ledger.run(Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at });
+    cluster.ledger.reach_quorum(proposal);
+    cluster.ledger.state.keys[&key].existing().unwrap().change.as_ref().unwrap().epoch
 }
 
 /// Runs all rounds of a key change, like the server.
-pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
-    let key = custody.key;
+pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
+    let key = wallet.key;
     let work = Work::Change { key, epoch };
     let mut private_messages: Vec<PrivateMessage> = Vec::new();
     for round in 1..=4 {
@@ -166,7 +164,7 @@ pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
         let mut published = Vec::new();
         let mut confirmed = Vec::new();
         for signer in HOLDERS {
-            let id = world.id(signer);
+            let id = cluster.id(signer);
             let mine = private_messages
                 .iter()
                 .filter(|private_message| private_message.receiver == id)
@@ -175,7 +173,7 @@ pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
             let session = Bytes::default();
             let broadcasts = Vec::new();
             let order = Order::Step { work, session, round, broadcasts, private_messages: mine };
-            match world.reader(signer).ask(&order) {
+            match cluster.reader(signer).ask(&order) {
                 Reply::Stepped { message, private_messages } => {
                     next.extend(private_messages);
                     if !message.as_slice().is_empty() {
@@ -194,12 +192,12 @@ pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
             }
         }
         for published in published {
-            world.forge.run(Command::PublishRound { key, published });
+            cluster.ledger.run(Command::PublishRound { key, published });
         }
         let ended = !confirmed.is_empty();
         for confirmed in confirmed {
             let confirmed: EpochConfirmed = confirmed;
-            world.forge.run(Command::ConfirmEpoch { key, confirmed });
+            cluster.ledger.run(Command::ConfirmEpoch { key, confirmed });
         }
         if ended {
             return;
@@ -211,14 +209,13 @@ pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
 /// Otherwise one officer could restore the share alone.
 #[test]
 fn an_officer_named_twice_gets_no_piece_of_a_backup() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let key = world.custody(Network::LITECOIN_REGTEST).key.to_string();
-    world.signers[0].move_to_process();
-    world.settle(&[0]);
-    let officer = officers(&world)[0];
+    let mut cluster = Cluster::start(clock());
+    let key = cluster.create_wallet(Network::LITECOIN_REGTEST).key.to_string();
+    cluster.signers[0].move_to_process();
+    cluster.settle(&[0]);
+    let officer = OFFICERS[0];
     let twice = format!("{officer},{officer}");
-    let folder = root.path().join("pieces");
+    let folder = cluster.root.path().join("pieces");
     std::fs::create_dir(&folder).unwrap();
     let pieces = folder.to_str().unwrap();
     let confirmation = folder.join("word.json");
@@ -226,106 +223,101 @@ fn an_officer_named_twice_gets_no_piece_of_a_backup() {
     let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments =
         [arguments.as_slice(), &["--to-files", pieces, "--confirmation", confirmation]].concat();
-    refused(&desk(&world, 0, &arguments, ""), "an officer is named twice");
+    refused(&desk(&cluster, 0, &arguments, ""), "an officer is named twice");
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 }
 
 /// Otherwise two officers could rebuild a 2-of-3 key from their shards without anybody knowing.
 #[test]
 fn shards_of_two_shares_need_different_officers() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let key = world.custody(Network::LITECOIN_REGTEST).key;
-    world.signers[0].move_to_process();
-    world.signers[1].move_to_process();
-    world.settle(&[0]);
-    let officers = officers(&world);
-    back_up(&mut world, 0, key, &officers[..2]);
+    let mut cluster = Cluster::start(clock());
+    let key = cluster.create_wallet(Network::LITECOIN_REGTEST).key;
+    cluster.signers[0].move_to_process();
+    cluster.signers[1].move_to_process();
+    cluster.settle(&[0]);
+    back_up(&mut cluster, 0, key, &OFFICERS[..2]);
     // This supersedes the first backup in the state, but the first one's shards still work.
-    let maker = world.forge.people.maker;
-    back_up(&mut world, 0, key, &[officers[2], maker]);
-    world.settle(&[1]);
+    back_up(&mut cluster, 0, key, &[OFFICERS[2], MAKER]);
+    cluster.settle(&[1]);
 
-    let folder = root.path().join("shards");
+    let folder = cluster.root.path().join("shards");
     std::fs::create_dir(&folder).unwrap();
     let confirmation = folder.join("confirmation.json");
     let key = key.to_string();
-    let same = format!("{},{}", officers[0], officers[1]);
+    let same = format!("{},{}", OFFICERS[0], OFFICERS[1]);
     let mut arguments = vec!["backup", "--key", &key, "--officers", &same, "--threshold", "2"];
     arguments.extend(["--to-files", folder.to_str().unwrap()]);
     arguments.extend(["--confirmation", confirmation.to_str().unwrap()]);
-    refused(&desk(&world, 1, &arguments, ""), "WHOLE KEY");
+    refused(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 
     arguments.push("--allow-shared-officers");
-    assert!(done(&desk(&world, 1, &arguments, "")).contains("WHOLE KEY"));
+    assert!(done(&desk(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
     assert!(confirmation.exists());
 }
 
 #[test]
 fn backup_pieces_pass_a_drill_and_restore_a_share() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let mut custody = world.custody(Network::LITECOIN_REGTEST);
-    let key = custody.key;
-    world.signers[0].move_to_process();
-    world.signers[1].move_to_process();
-    world.settle(&HOLDERS);
-    let officers = officers(&world);
-    let pieces = back_up(&mut world, 0, key, &officers);
+    let mut cluster = Cluster::start(clock());
+    let mut wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let key = wallet.key;
+    cluster.signers[0].move_to_process();
+    cluster.signers[1].move_to_process();
+    cluster.settle(&HOLDERS);
+    let pieces = back_up(&mut cluster, 0, key, &OFFICERS);
     // Signer 1 hasn't read the first backup yet, so it doesn't notice that the officers are the same.
-    let others = back_up(&mut world, 1, key, &officers);
-    world.settle(&HOLDERS);
+    let others = back_up(&mut cluster, 1, key, &OFFICERS);
+    cluster.settle(&HOLDERS);
 
     let key_text = key.to_string();
-    let drill_file = world.signers[0].process().folder.join("drill.json");
+    let drill_file = cluster.signers[0].process().folder.join("drill.json");
     let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
     let typed = |numbers: [u16; 2]| numbers.map(|number| pieces.line(number)).concat();
     // Tries another signer's piece, a wrong number, a changed word, and too few pieces.
     let foreign = [pieces.line(1), others.line(2)].concat();
-    refused(&desk(&world, 0, &drill, &foreign), "piece 2 doesn't belong to this backup");
+    refused(&desk(&cluster, 0, &drill, &foreign), "piece 2 doesn't belong to this backup");
     let renumbered = [pieces.line(1), pieces.line(3).replacen('3', "2", 1)].concat();
-    refused(&desk(&world, 0, &drill, &renumbered), "piece 2 doesn't belong to this backup");
+    refused(&desk(&cluster, 0, &drill, &renumbered), "piece 2 doesn't belong to this backup");
     let right = pieces.line(2);
     let mut words: Vec<&str> = right.split_whitespace().collect();
     words[5] = if words[5] == "zoo" { "zone" } else { "zoo" };
     let changed = [pieces.line(1), words.join(" ")].concat();
-    refused(&desk(&world, 0, &drill, &changed), "only word 5 is wrong");
-    refused(&desk(&world, 0, &drill, &pieces.line(1)), "only 1 of 2 pieces were typed");
+    refused(&desk(&cluster, 0, &drill, &changed), "only word 5 is wrong");
+    refused(&desk(&cluster, 0, &drill, &pieces.line(1)), "only 1 of 2 pieces were typed");
     assert!(!drill_file.exists());
-    done(&desk(&world, 0, &drill, &typed([3, 1])));
+    done(&desk(&cluster, 0, &drill, &typed([3, 1])));
     let drilled: RecoveryDrilled = read(&drill_file);
-    assert_eq!(drilled.officers, [officers[0], officers[2]]);
-    world.forge.run(Command::DrillKey { key, drilled });
-    world.pays(&custody);
+    assert_eq!(drilled.officers, [OFFICERS[0], OFFICERS[2]]);
+    cluster.ledger.run(Command::DrillKey { key, drilled });
+    cluster.pays(&wallet);
 
     // Restoring needs an approval, and a signer that isn't running.
     let restore = ["restore", "--key", &key_text];
-    refused(&desk(&world, 0, &restore, &typed([1, 2])), "");
-    world.signers[0].stop();
-    refused(&desk(&world, 0, &restore, &typed([1, 2])), "no quorum has approved");
-    let share = world.signers[0].data.join(format!("share-{key}-1.sealed"));
+    refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "");
+    cluster.signers[0].stop();
+    refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
+    let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     std::fs::remove_file(&share).unwrap();
-    world.signers[0].start();
-    let epoch = ask_restore(&mut world, key);
+    cluster.signers[0].start();
+    let epoch = ask_restore(&mut cluster, key);
     let session = Bytes::default();
     let work = Work::Change { key, epoch };
     let order =
         Order::Step { work, session, round: 1, broadcasts: vec![], private_messages: vec![] };
-    let early = world.reader(0).ask(&order);
+    let early = cluster.reader(0).ask(&order);
     assert!(matches!(early, Reply::Unavailable { .. }), "{early:?}");
-    world.settle(&HOLDERS);
-    world.signers[0].stop();
-    refused(&desk(&world, 0, &restore, &foreign), "piece 2 doesn't belong to this backup");
-    done(&desk(&world, 0, &restore, &typed([2, 3])));
+    cluster.settle(&HOLDERS);
+    cluster.signers[0].stop();
+    refused(&desk(&cluster, 0, &restore, &foreign), "piece 2 doesn't belong to this backup");
+    done(&desk(&cluster, 0, &restore, &typed([2, 3])));
     assert!(share.exists());
-    world.signers[0].start();
-    change(&mut world, &custody, epoch);
-    let active = world.forge.state.keys[&key].existing().unwrap();
+    cluster.signers[0].start();
+    change(&mut cluster, &wallet, epoch);
+    let active = cluster.ledger.state.keys[&key].existing().unwrap();
     assert_eq!((active.epoch, active.plan.protocol), (epoch, Protocol::FrostSecp256k1Tr));
-    custody.package = active.public_package.clone();
-    world.pays(&custody);
+    wallet.package = active.public_package.clone();
+    cluster.pays(&wallet);
     // The new shares have no backup, and the old pieces can't restore them.
-    world.settle(&[0]);
-    refused(&desk(&world, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
+    cluster.settle(&[0]);
+    refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }

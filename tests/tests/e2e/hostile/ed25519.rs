@@ -5,46 +5,45 @@
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
 use strongroom_domain::{Bytes, Network, TransferId};
+use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::clock;
+use super::cluster::{Cluster, HSM};
 use super::proofs::{proves, session, unproven};
 use super::rounds::{HOLDERS, ProtocolMessages, SIGNERS, step};
-use super::world::{HSM, World};
 
 /// A case, and how it changes the messages.
 type Bent<'a> = (&'a str, Box<dyn Fn(&mut Vec<SignerBroadcast>)>);
 
 #[test]
 fn ed25519_rounds_refuse_messages_of_other_sessions() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
-    let begun = world.request_key(Protocol::FrostEd25519, &HOLDERS, true);
-    let reply = world.reader(0).begin(begun);
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let begun = cluster.request_key(Protocol::FrostEd25519, &HOLDERS, true);
+    let reply = cluster.reader(0).begin(begun);
     answers("ed25519-ceremony-begun-as-another-protocols", &reply);
-    world.goes_on();
-    let key = unproven(&mut world, Protocol::FrostEd25519);
+    cluster.goes_on();
+    let key = unproven(&mut cluster, Protocol::FrostEd25519);
     let work = Work::Proof { key, epoch: 1 };
-    let both = world.named(&SIGNERS);
+    let both = cluster.named(&SIGNERS);
     for (name, session, messages) in [
         ("ed25519-proof-without-session", Bytes::default(), both.clone()),
-        ("ed25519-proof-by-one", session(1), world.named(&SIGNERS[..1])),
-        ("ed25519-proof-with-a-stranger", session(1), world.named(&[0, HSM])),
+        ("ed25519-proof-by-one", session(1), cluster.named(&SIGNERS[..1])),
+        ("ed25519-proof-with-a-stranger", session(1), cluster.named(&[0, HSM])),
     ] {
-        let reply = step(&mut world.reader(0), work, &session, 1, messages);
+        let reply = step(&mut cluster.reader(0), work, &session, 1, messages);
         answers(name, &reply);
-        world.goes_on();
+        cluster.goes_on();
     }
-    let (old, _) = world.round(&SIGNERS, work, &session(2), 1, &both);
+    let (old, _) = cluster.round(&SIGNERS, work, &session(2), 1, &both);
     // A nonce is used only once, so each changed commitment needs a session of its own.
     let bend = |messages: &ProtocolMessages, change: &dyn Fn(&mut Vec<SignerBroadcast>)| {
         let mut messages = messages.clone();
         change(&mut messages.broadcasts);
         messages
     };
-    let stranger = world.id(HSM);
+    let stranger = cluster.id(HSM);
     let cases: Vec<Bent<'_>> = vec![
         ("ed25519-proof-commitment-missing", Box::new(|broadcasts| drop(broadcasts.pop()))),
         (
@@ -65,37 +64,38 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
         ),
     ];
     for (number, (name, change)) in (10..).zip(cases) {
-        let (messages, _) = world.round(&SIGNERS, work, &session(number), 1, &both);
-        let reply = step(&mut world.reader(0), work, &session(number), 2, bend(&messages, &change));
+        let (messages, _) = cluster.round(&SIGNERS, work, &session(number), 1, &both);
+        let reply =
+            step(&mut cluster.reader(0), work, &session(number), 2, bend(&messages, &change));
         answers(name, &reply);
-        world.goes_on();
+        cluster.goes_on();
     }
-    let again = step(&mut world.reader(0), work, &session(2), 1, both.clone());
+    let again = step(&mut cluster.reader(0), work, &session(2), 1, both.clone());
     answers("ed25519-proof-session-begun-twice", &again);
-    world.goes_on();
-    let displaced = step(&mut world.reader(0), work, &session(2), 2, old);
+    cluster.goes_on();
+    let displaced = step(&mut cluster.reader(0), work, &session(2), 2, old);
     answers("ed25519-proof-of-another-session", &displaced);
-    world.goes_on();
-    let (messages, _) = world.round(&SIGNERS, work, &session(3), 1, &both);
-    let ahead = step(&mut world.reader(0), work, &session(3), 3, messages.clone());
+    cluster.goes_on();
+    let (messages, _) = cluster.round(&SIGNERS, work, &session(3), 1, &both);
+    let ahead = step(&mut cluster.reader(0), work, &session(3), 3, messages.clone());
     answers("ed25519-proof-round-too-far", &ahead);
-    world.goes_on();
-    let (shares, others) = world.round(&SIGNERS, work, &session(3), 2, &messages);
+    cluster.goes_on();
+    let (shares, others) = cluster.round(&SIGNERS, work, &session(3), 2, &messages);
     assert!(others.is_empty(), "{others:?}");
     let altered = bend(&shares, &|broadcasts| broadcasts[1].message.0[8] ^= 1);
-    let reply = step(&mut world.reader(0), work, &session(3), 3, altered);
+    let reply = step(&mut cluster.reader(0), work, &session(3), 3, altered);
     answers("ed25519-proof-share-altered", &reply);
-    world.goes_on();
+    cluster.goes_on();
     let payment = Work::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
-    let reply = step(&mut world.reader(0), payment, &session(4), 1, both);
+    let reply = step(&mut cluster.reader(0), payment, &session(4), 1, both);
     answers("ed25519-payment", &reply);
-    world.goes_on();
+    cluster.goes_on();
 
-    proves(&mut world, key);
+    proves(&mut cluster, key);
     // After its proof, the key signs no other.
     let session = session(6);
     let none = Vec::new();
     let order =
         Order::Step { work, session, round: 1, broadcasts: none, private_messages: Vec::new() };
-    assert!(matches!(world.reader(0).ask(&order), Reply::Refused(_)));
+    assert!(matches!(cluster.reader(0).ask(&order), Reply::Refused(_)));
 }

@@ -23,20 +23,23 @@ use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
     ProposalId, Rule, Spends, Stream, Timestamp, TransferId, WalletId,
 };
-use strongroom_eventlog::export::Pair;
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::withdrawal_intent,
+    names::{MAKER, clock, label},
+};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
 use strongroom_store::{Append, AppendLog as _};
 use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::{Forge, clock, strange_address};
-use super::founding::label;
+use super::cluster::Cluster;
+use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
 use super::lives::{confirm, confirm_in, confirmation};
 use super::proofs::{proves, unproven};
 use super::rounds::SIGNERS;
-use super::transactions::Custody;
-use super::world::World;
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
 const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
@@ -56,16 +59,13 @@ const PAYEE: u8 = 1;
 const PEER: u8 = 2;
 const STRANGER: u8 = 3;
 
-struct Stage {
-    world: World,
-    /// A wallet on Litecoin that pays after each case.
-    other: Custody,
-    /// The institution's Bitcoin wallet, which refills its node.
-    vault: Custody,
+/// The wallets of the institution's Lightning node.
+struct Node {
+    wallet: TestWallet,
+    /// The Bitcoin wallet that refills the node.
+    vault: TestWallet,
     /// The node's Bitcoin address.
     funding: Address,
-    node: Custody,
-    _root: tempfile::TempDir,
 }
 
 fn secret(node: u8) -> SecretKey {
@@ -96,25 +96,24 @@ fn invoice(at: Timestamp, node: u8, satoshis: u64, preimage: u8) -> String {
 }
 
 /// A wallet with an Ed25519 key. The policy must name the node before it gets its address.
-fn own_node(world: &mut World, account: AccountId) -> Custody {
-    let key = unproven(world, Protocol::FrostEd25519);
-    proves(world, key);
-    let active = world.forge.state.keys[&key].active().unwrap();
+fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
+    let key = unproven(cluster, Protocol::FrostEd25519);
+    proves(cluster, key);
+    let active = cluster.ledger.state.keys[&key].active().unwrap();
     let package = active.public_package.clone();
     let deposit = key_address(active, NETWORK, AddressPath::OWN).unwrap();
     let wallet = WalletId(Uuid::now_v7());
     let network = NETWORK;
     let tier = Tier::Hot;
-    let maker = world.forge.people.maker;
-    world.forge.run(Command::CreateWallet { wallet, network, key, tier, person: maker });
-    let signers = SIGNERS.map(|signer| world.id(signer)).to_vec();
+    cluster.ledger.run(Command::CreateWallet { wallet, network, key, tier, person: MAKER });
+    let signers = SIGNERS.map(|signer| cluster.id(signer)).to_vec();
     // No test derives its addresses.
     let public_key = [0; 33];
-    Custody { network, key, wallet, account, deposit, public_key, package, signers }
+    TestWallet { network, key, id: wallet, account, deposit, public_key, package, signers }
 }
 
 /// Anybody can be paid by an invoice, and the node has a ceiling and one peer.
-fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: &Address) {
+fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
     let anybody = Address::ANY.parse().unwrap();
     for (network, address, name) in
         [(NETWORK, anybody, "anybody"), (vault.network, funding.clone(), "own-node")]
@@ -127,13 +126,13 @@ fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: 
         });
     }
     let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
-    let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.wallet };
+    let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.id };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
     for (id, scope, demand) in [
         ("fee-btc", Scope::default(), Demand::FeeCap(FeeCap { asset: BTC, max: CAP })),
         (
             "node-ceiling",
-            Scope { wallets: [node.wallet].into(), ..Scope::default() },
+            Scope { wallets: [node.id].into(), ..Scope::default() },
             Demand::WalletCeiling(ceiling),
         ),
         (
@@ -151,10 +150,10 @@ fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: 
 }
 
 /// A deposit at the node's own address. `byte` is each byte of its txid, in hex.
-fn arrival(node: &Custody, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
+fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
     let hash = byte.repeat(32);
     let seen = DepositSeen {
-        wallet: node.wallet,
+        wallet: node.id,
         address: node.deposit.clone(),
         account: node.account,
         asset: BTC,
@@ -167,54 +166,39 @@ fn arrival(node: &Custody, byte: &str, amount: u128) -> (DepositId, DepositSeen)
     (DepositId::of(NETWORK, &seen.place), seen)
 }
 
-fn stage() -> Stage {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let other = world.custody(Network::LITECOIN_REGTEST);
-    enlarge_board(&mut world.forge);
-    change_policy(&mut world.forge, |policy| {
+fn start() -> (Cluster, Node) {
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    enlarge_board(&mut cluster.ledger);
+    change_policy(&mut cluster.ledger, |policy| {
         policy.confirmations.extend([(BTC.network(), 3), (NETWORK, 1)]);
     });
-    let vault = world.custody(BTC.network());
-    let node = own_node(&mut world, vault.account);
+    let vault = cluster.create_wallet(BTC.network());
+    let node = own_node(&mut cluster, vault.account);
     let funding = strange_address(BTC.network());
-    change_policy(&mut world.forge, |policy| rule_the_node(policy, &node, &vault, &funding));
+    change_policy(&mut cluster.ledger, |policy| rule_the_node(policy, &node, &vault, &funding));
     let address = node.deposit.clone();
     let path = AddressPath::OWN;
     let account = Some(node.account);
     let derived = AddressDerived { address, path, account };
-    world.forge.run(Command::DeriveAddress { wallet: node.wallet, derived });
+    cluster.ledger.run(Command::DeriveAddress { wallet: node.id, derived });
     let (deposit, seen) = arrival(&node, "ab", HAS);
-    world.forge.run(Command::SeeDeposit { deposit, seen });
-    world.forge.run(Command::CreditDeposit { deposit, confirmations: 1 });
-    Stage { world, other, vault, funding, node, _root: root }
+    cluster.ledger.run(Command::SeeDeposit { deposit, seen });
+    cluster.ledger.run(Command::CreditDeposit { deposit, confirmations: 1 });
+    (cluster, Node { wallet: node, vault, funding })
 }
 
 /// A payment of the institution out of one of its wallets, without an invoice.
-fn pays(from: &Custody, to: Address, amount: u128) -> Intent {
-    Intent {
-        transfer: TransferId(Uuid::now_v7()),
-        account: from.account,
-        wallet: from.wallet,
-        network: from.network,
-        asset: BTC,
-        amount: Amount::new(amount),
-        includes_fee: false,
-        destination: to,
-        request: None,
-        call: None,
-        to_contract: false,
-        reference: None,
-        fees_from: from.account,
-        fee_cap: CAP,
-    }
+fn pays(from: &TestWallet, to: Address, amount: u128) -> Intent {
+    let transfer = TransferId(Uuid::now_v7());
+    let intent = withdrawal_intent(transfer, from.account, from.id, BTC, to, amount, CAP.units());
+    Intent { network: from.network, ..intent }
 }
 
-fn request(forge: &Forge, intent: Intent) -> (ProposalId, Command) {
+fn request(ledger: &TestLedger, intent: Intent) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = forge.people.maker;
-    let expires_at = forge.time.plus_seconds(3_600);
-    (proposal, Command::RequestTransfer { intent, proposal, maker, expires_at })
+    let expires_at = ledger.now.plus_seconds(3_600);
+    (proposal, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
 }
 
 fn lapse(transfer: TransferId) -> Command {
@@ -223,63 +207,53 @@ fn lapse(transfer: TransferId) -> Command {
 }
 
 /// Opens a channel with this peer, or closes this channel.
-fn channel(node: &Custody, to: Address, amount: u128) -> MoveRequested {
+fn channel(node: &TestWallet, to: Address, amount: u128) -> MoveRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
-    let internal = Move { from, to: node.wallet, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = Move { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 
-impl Stage {
+impl Node {
     fn paying(&self, invoice: &str) -> Intent {
         let Payable { to, asks } = payable(NETWORK, invoice).unwrap();
         let (payment_request, amount) = asks.unwrap();
-        Intent { request: Some(payment_request), ..pays(&self.node, to, amount.units()) }
+        Intent { request: Some(payment_request), ..pays(&self.wallet, to, amount.units()) }
     }
 
     /// An approved payment of an invoice, and the honest order for it.
-    fn approved(&mut self, invoice: &str) -> Order {
+    fn approved(&self, cluster: &mut Cluster, invoice: &str) -> Order {
         let intent = self.paying(invoice);
-        let forge = &mut self.world.forge;
+        let ledger = &mut cluster.ledger;
         let transfer = intent.transfer;
-        let (proposal, command) = request(forge, intent);
-        forge.run(command);
-        forge.agree(proposal);
+        let (proposal, command) = request(ledger, intent);
+        ledger.run(command);
+        ledger.reach_quorum(proposal);
         let act = Act::Pay { invoice: invoice.to_owned(), max_fee: FEE };
-        Order { transfer, start_before: forge.time.plus_seconds(300), act }
+        Order { transfer, start_before: ledger.now.plus_seconds(300), act }
     }
 
     /// Requests a channel, or its close. Returns an order that does something with it.
-    fn moves(&mut self, to: Address, amount: Amount, act: Act) -> Order {
-        let request = channel(&self.node, to, amount.units());
+    fn moves(&self, cluster: &mut Cluster, to: Address, amount: Amount, act: Act) -> Order {
+        let request = channel(&self.wallet, to, amount.units());
         let transfer = request.intent.transfer;
-        self.world.forge.run(Command::RequestMove(request));
-        Order { transfer, start_before: self.world.forge.time.plus_seconds(300), act }
+        cluster.ledger.run(Command::RequestMove(request));
+        Order { transfer, start_before: cluster.ledger.now.plus_seconds(300), act }
     }
 
     /// Authorises an order for a transfer, whatever it does.
-    fn authorise(&mut self, transfer: TransferId, order: &Order) {
-        let attempt = self.node.attempt(order.encode().unwrap().into(), FEE.units());
+    fn authorise(&self, cluster: &mut Cluster, transfer: TransferId, order: &Order) {
+        let attempt = self.wallet.attempt(order.encode().unwrap().into(), FEE.units());
         let spends = Spends::Balance { own_pays_fee: false };
-        self.world.forge.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+        cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
     }
 
     /// The signers must refuse this order, and go on.
     #[track_caller]
-    fn refuses(&mut self, name: &str, transfer: TransferId, order: &Order) {
-        self.authorise(transfer, order);
-        answers(name, &self.world.reader(0).commit(transfer, 1));
-        self.world.pays(&self.other);
-    }
-
-    /// The signers must stop at this log, and go on with the honest one.
-    #[track_caller]
-    fn stops(&mut self, name: &str, lie: impl FnOnce(&mut Forge, &Self)) {
-        let mut forge = self.world.forge.clone();
-        let before = forge.head().position;
-        lie(&mut forge, self);
-        self.world.lied_to(name, forge.after(before));
-        self.world.pays(&self.other);
+    fn refuses(&self, cluster: &mut Cluster, name: &str, transfer: TransferId, order: &Order) {
+        self.authorise(cluster, transfer, order);
+        answers(name, &cluster.reader(0).commit(transfer, 1));
+        cluster.goes_on();
     }
 }
 
@@ -319,41 +293,40 @@ const BENT: [(&str, Bend); 7] = [
 
 #[test]
 fn signers_pay_only_the_approved_invoice() {
-    let mut stage = stage();
-    let at = stage.world.forge.time;
+    let (mut cluster, node) = start();
+    let at = cluster.ledger.now;
     for (preimage, (name, bend)) in (1..).zip(BENT) {
-        let mut order = stage.approved(&invoice(at, PAYEE, AMOUNT, preimage));
+        let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         let transfer = order.transfer;
         bend(&mut order, (at, preimage));
-        stage.refuses(name, transfer, &order);
+        node.refuses(&mut cluster, name, transfer, &order);
     }
-    let honest = stage.approved(&invoice(at, PAYEE, AMOUNT, 50));
+    let honest = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     let transfer = honest.transfer;
-    stage.authorise(transfer, &honest);
-    stage.world.sign(&stage.node, transfer);
-    stage.stops("lightning-payment-without-its-preimage", |forge, _| confirm(forge, transfer));
-    confirm_in(&mut stage.world.forge, transfer, hex::encode([50; 32]));
-    stage.world.pays(&stage.other);
+    node.authorise(&mut cluster, transfer, &honest);
+    cluster.sign(&node.wallet, transfer);
+    cluster.rejects("lightning-payment-without-its-preimage", |ledger| confirm(ledger, transfer));
+    confirm_in(&mut cluster.ledger, transfer, hex::encode([50; 32]));
+    cluster.goes_on();
 }
 
 /// A faulty gate reports a false preimage to an honest server. The entry would stop every signer for good.
 #[test]
 fn an_honest_server_does_not_commit_a_false_preimage() {
-    let mut stage = stage();
-    let order = stage.approved(&invoice(stage.world.forge.time, PAYEE, AMOUNT, 50));
-    stage.authorise(order.transfer, &order);
-    stage.world.sign(&stage.node, order.transfer);
-    let forge = &stage.world.forge;
+    let (mut cluster, node) = start();
+    let at = cluster.ledger.now;
+    let order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
+    node.authorise(&mut cluster, order.transfer, &order);
+    cluster.sign(&node.wallet, order.transfer);
+    let ledger = &cluster.ledger;
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let log = MemoryLog::default();
-        for line in &forge.entries {
-            let pair =
-                Pair { entry: line.entry.clone().into(), payload: line.payload.clone().into() };
+        for pair in ledger.entries.clone() {
             log.append(Append { entries: vec![pair], idempotency: None }).await.unwrap();
         }
         let bus = Bus::open(Arc::new(log), clock).await.unwrap();
         let report = |preimage: u8| {
-            let command = confirmation(forge, order.transfer, hex::encode([preimage; 32]));
+            let command = confirmation(ledger, order.transfer, hex::encode([preimage; 32]));
             bus.execute(Request::new(command, Actor::Worker))
         };
         let Err(CommandError::Refused(refusal)) = report(51).await else { panic!("committed") };
@@ -364,25 +337,25 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
 
 #[test]
 fn signers_check_each_refill_and_channel_of_the_node() {
-    let mut stage = stage();
-    stage.stops("lightning-refill-above-ceiling", |forge, stage| {
-        let allowed = pays(&stage.vault, stage.funding.clone(), CEILING - HAS);
-        let (_, mut command) = request(forge, allowed);
-        let events = forge.decide(command.clone());
+    let (mut cluster, node) = start();
+    cluster.rejects("lightning-refill-above-ceiling", |ledger| {
+        let allowed = pays(&node.vault, node.funding.clone(), CEILING - HAS);
+        let (_, mut command) = request(ledger, allowed);
+        let events = ledger.decide(command.clone());
         let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
         intent.amount = Amount::new(CEILING - HAS + 1);
-        forge.write(command, events);
+        ledger.force(command, events);
     });
-    stage.stops("lightning-channel-with-unapproved-peer", |forge, stage| {
-        let requested = channel(&stage.node, id(STRANGER), AMOUNT.into());
-        forge.force_move(requested);
+    cluster.rejects("lightning-channel-with-unapproved-peer", |ledger| {
+        let requested = channel(&node.wallet, id(STRANGER), AMOUNT.into());
+        ledger.force_move(requested);
     });
-    stage.stops("lightning-channel-that-pays-an-invoice", |forge, stage| {
-        let text = invoice(forge.time, PEER, AMOUNT, 60);
-        let mut requested = channel(&stage.node, id(PEER), AMOUNT.into());
+    cluster.rejects("lightning-channel-that-pays-an-invoice", |ledger| {
+        let text = invoice(ledger.now, PEER, AMOUNT, 60);
+        let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
         requested.intent.request =
             payable(NETWORK, &text).unwrap().asks.map(|(request, _)| request);
-        forge.force_move(requested);
+        ledger.force_move(requested);
     });
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));
     let amount = Amount::new(AMOUNT.into());
@@ -397,56 +370,56 @@ fn signers_check_each_refill_and_channel_of_the_node() {
             close(&another),
         ),
     ] {
-        let order = stage.moves(to, amount, act);
-        stage.refuses(name, order.transfer, &order);
+        let order = node.moves(&mut cluster, to, amount, act);
+        node.refuses(&mut cluster, name, order.transfer, &order);
     }
-    let honest = stage.moves(ours.parse().unwrap(), Amount::ZERO, close(&ours));
-    stage.authorise(honest.transfer, &honest);
-    stage.world.sign(&stage.node, honest.transfer);
+    let honest = node.moves(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
+    node.authorise(&mut cluster, honest.transfer, &honest);
+    cluster.sign(&node.wallet, honest.transfer);
 }
 
 /// No observer can see the node, so only its max balance limits what a compromised server can invent there.
 #[test]
 fn signers_refuse_an_invented_deposit_that_is_seen_again() {
-    let mut stage = stage();
-    stage.stops("lightning-deposit-seen-again", |forge, stage| {
-        let (deposit, one_satoshi) = arrival(&stage.node, "cd", 1);
-        forge.run(Command::SeeDeposit { deposit, seen: one_satoshi });
-        forge.run(Command::ReorganiseDeposit { deposit });
-        let (_, seen) = arrival(&stage.node, "cd", 100_000_000_000);
+    let (mut cluster, node) = start();
+    cluster.rejects("lightning-deposit-seen-again", |ledger| {
+        let (deposit, one_satoshi) = arrival(&node.wallet, "cd", 1);
+        ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
+        ledger.run(Command::ReorganiseDeposit { deposit });
+        let (_, seen) = arrival(&node.wallet, "cd", 100_000_000_000);
         let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
-        forge.force(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
+        ledger.force_event(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
     });
 }
 
 /// The node may have begun the last order, and then it can still make the payment.
 #[test]
 fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
-    let mut stage = stage();
-    let at = stage.world.forge.time;
+    let (mut cluster, node) = start();
+    let at = cluster.ledger.now;
     let [early, late] = [(1, 590), (2, 600)].map(|(preimage, ended_s_ago)| {
-        let mut order = stage.approved(&invoice(at, PAYEE, AMOUNT, preimage));
+        let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         order.start_before = Timestamp::from_micros(at.micros() - ended_s_ago * 1_000_000);
-        stage.authorise(order.transfer, &order);
+        node.authorise(&mut cluster, order.transfer, &order);
         order.transfer
     });
-    stage.stops("lightning-end-before-its-time", |forge, _| forge.run(lapse(early)));
-    stage.world.forge.run(lapse(late));
-    stage.world.pays(&stage.other);
+    cluster.rejects("lightning-end-before-its-time", |ledger| ledger.run(lapse(early)));
+    cluster.ledger.run(lapse(late));
+    cluster.goes_on();
 }
 
 /// Otherwise the server could hide each signature, and use the limit of a day again every ten minutes.
 #[test]
 fn a_payment_that_has_expired_still_counts_towards_limits() {
-    let mut stage = stage();
-    let at = stage.world.forge.time;
+    let (mut cluster, node) = start();
+    let at = cluster.ledger.now;
     // The server decides as if there were no other payment.
-    let second = stage.paying(&invoice(at, PAYEE, A_DAY, 2));
-    let (_, command) = request(&stage.world.forge, second);
-    let events = stage.world.forge.decide(command.clone());
-    let mut order = stage.approved(&invoice(at, PAYEE, A_DAY, 1));
+    let second = node.paying(&invoice(at, PAYEE, A_DAY, 2));
+    let (_, command) = request(&cluster.ledger, second);
+    let events = cluster.ledger.decide(command.clone());
+    let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, A_DAY, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
-    stage.authorise(order.transfer, &order);
-    stage.world.forge.run(lapse(order.transfer));
-    stage.stops("lightning-limit-used-again", |forge, _| forge.write(command, events));
+    node.authorise(&mut cluster, order.transfer, &order);
+    cluster.ledger.run(lapse(order.transfer));
+    cluster.rejects("lightning-limit-used-again", |ledger| ledger.force(command, events));
 }

@@ -15,11 +15,13 @@ use strongroom_domain::{
     charter::TlsPublicKey,
     protocol::{LogEntry, Order, Reply, Work},
 };
+use strongroom_domain_testkit::TestLedger;
 use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_signer::order::Signer;
+use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 
-use super::{forge::Forge, offline::Unlocked};
+use super::offline::Unlocked;
 
 /// The first round of signing an attempt, in a session of its own.
 pub(super) fn commit(transfer: TransferId, attempt: u32) -> Order {
@@ -151,9 +153,9 @@ impl Link {
     }
 
     /// Sends a checkpoint with enough cosignatures.
-    pub(super) fn cover(&mut self, forge: &Forge) {
-        let size = forge.head().position.get();
-        let reply = self.ask(&Order::Checkpoint { checkpoint: forge.counting() });
+    pub(super) fn cover(&mut self, ledger: &TestLedger) {
+        let size = ledger.size();
+        let reply = self.ask(&Order::Checkpoint { checkpoint: ledger.fully_witnessed() });
         assert_eq!(reply, Reply::Covered { size });
     }
 

@@ -2,8 +2,8 @@
 //! but it has no key of an approver or signer. Signers must refuse each false order by the rule in
 //! the catalogue, or stop. Afterwards they must still carry out an honest order.
 //!
-//! `World` has the signers, `Forge` writes the log, and `Custody` is a wallet with an account.
-//! `answers` compares a signer's reply with the one in `catalogue/`, and `World::pays` makes the honest
+//! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an account.
+//! `answers` compares a signer's reply with the one in `catalogue/`, and `Cluster::pays` makes the honest
 //! payment after each case. `cheats` and `compliance` add a malicious signer or compliance server.
 
 #![allow(
@@ -25,6 +25,8 @@ mod catalogue;
 mod ceremonies;
 // A holder that cheats in a signing session.
 mod cheats;
+// The signers and the honest log with which each test begins.
+mod cluster;
 // Forged or withheld answers of compliance.
 mod compliance;
 // False payments of a multisig wallet.
@@ -39,8 +41,8 @@ mod desk;
 mod ed25519;
 // Invalid logs and forged approvals.
 mod entries;
-// The writer of honest and false logs.
-mod forge;
+// Entries that the rules forbid.
+mod forgery;
 // Attempts to loosen delays, limits, roles and quarantines.
 mod governed;
 // False orders for the institution's Lightning node.
@@ -51,8 +53,6 @@ pub(crate) mod link;
 mod lives;
 // Approval messages that mislead their readers.
 mod messages;
-// The keys of the log and of the outside witnesses.
-mod notary;
 // Lies about blockchains, with too few observers.
 mod observers;
 // An offline signer that gets the same false logs.
@@ -81,13 +81,9 @@ mod strangers;
 mod stuck;
 // False rotations and sweeps.
 mod sweeps;
-// The builders of honest and false transactions.
+// The builders of malicious transactions.
 mod transactions;
 // Internal moves beyond their rules.
 mod upkeep;
 // Forked and rolled back logs, and too few cosignatures.
 mod witnesses;
-// The signers and the honest log with which each test begins.
-mod world;
-
-use strongroom_fixtures::founding;

@@ -1,23 +1,24 @@
 //! An offline signer in the test's process. Custodians bring it the same false logs and transactions on
 //! media that connected signers get from the server, and agree to whatever it asks.
 
-use std::collections::BTreeSet;
 use std::env;
 use std::process::Command;
 
 use strongroom_domain::charter::{Enrolment, Link};
 use strongroom_domain::protocol::{Order, Reply};
-use strongroom_domain::{PersonId, SignerId};
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{KEY_CUSTODIANS, label},
+};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::custodian::console;
 use strongroom_sandbox::deployment::Hsm;
 use strongroom_signer::order::{Signer, VisitError, Visitors};
 use strongroom_signer::visit::medium::{MediumError, read};
 use strongroom_signer::visit::screen::Screen;
+use strongroom_signer_testkit::LedgerExt as _;
 use tempfile::TempDir;
 
-use super::forge::Forge;
-use super::founding::label;
 use super::signers;
 
 /// The settings of the offline signer's HSM, in a process that [`with_hsm`] started.
@@ -51,29 +52,20 @@ pub(super) struct OfflineMachine {
 /// The signer at a visit.
 pub(super) struct Unlocked {
     signer: Signer,
-    custodians: BTreeSet<PersonId>,
 }
 
 impl OfflineMachine {
     pub(super) fn init() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let made = signers::init(folder.path(), "zurich");
-        let enrolment = Enrolment {
-            id: SignerId(made.signer),
-            identity_key: made.identity_key.parse().unwrap(),
-            sealing_key: made.sealing_key.parse().unwrap(),
-            link: Link::Offline,
-            label: None,
-            running: None,
-        };
+        let enrolment = Enrolment { link: Link::Offline, ..signers::init(folder.path(), "zurich") };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
         let stores = KeyStores::open(folder.path(), settings.as_ref(), None).unwrap();
         Self { folder, stores, enrolment }
     }
 
-    pub(super) fn unlock(&self, forge: &Forge) -> Unlocked {
-        let signer = signers::open(self.folder.path(), forge.genesis(), self.stores.clone());
-        Unlocked { signer, custodians: forge.people.custodians.into() }
+    pub(super) fn unlock(&self, ledger: &TestLedger) -> Unlocked {
+        let signer = signers::open(self.folder.path(), ledger.genesis(), self.stores.clone());
+        Unlocked { signer }
     }
 }
 
@@ -102,7 +94,7 @@ impl Unlocked {
 
     fn visit(&self, order: &Order) -> Reply {
         let (mut input, mut out) = console();
-        let visitors = Visitors { custodians: self.custodians.clone(), seal: label("1") };
+        let visitors = Visitors { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
         match self.signer.visit(visitors, &mut Screen::new(&mut input, &mut out)) {
             Ok(visited) => visited.answer(order).cloned().unwrap(),
             Err(VisitError::Refused(refusal)) => Reply::Refused(refusal),

@@ -3,48 +3,47 @@
 //!
 //! A text such as `sign-two-servers` is the id of a case in `catalogue/`, which has the expected
 //! reply. `answers` asserts that a reply is that one, and `nothing_more` asserts its condition.
-//! `world.pays` makes an honest payment at the end, to show that the signers still work.
+//! `cluster.pays` makes an honest payment at the end, to show that the signers still work.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use strongroom_domain::protocol::{Order, Reply, Work};
 use strongroom_domain::{Network, Spends};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
 use super::catalogue::{answers, nothing_more};
-use super::forge::clock;
+use super::cluster::{Cluster, HSM};
 use super::link::commit;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
-use super::transactions::FEE;
-use super::world::{HSM, World};
 
 /// Number of simultaneous orders.
 const AT_ONCE: usize = 8;
 
 /// How many different attempts the signer consumed. Simultaneous orders may each write the same one
 /// to the journal.
-fn consumed(world: &World, signer: usize) -> usize {
-    let journal = std::fs::read_to_string(world.signers[signer].data.join("journal")).unwrap();
+fn consumed(cluster: &Cluster, signer: usize) -> usize {
+    let journal = std::fs::read_to_string(cluster.signers[signer].data.join("journal")).unwrap();
     // A line is `checksum sequence batch remaining json`, and the JSON is the record.
     let records = journal.lines().filter_map(|line| line.splitn(5, ' ').nth(4));
     records.filter(|record| record.contains("consumed")).collect::<BTreeSet<_>>().len()
 }
 
 /// Sends a signer the rest of the honest log, and a witnessed checkpoint of it.
-fn catch_up(world: &World, signer: usize) {
-    drop(world.reader(signer));
+fn catch_up(cluster: &Cluster, signer: usize) {
+    drop(cluster.reader(signer));
 }
 
 #[test]
 fn eight_identical_orders_at_once_consume_one_attempt() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let ethereum = world.custody(Network::ETHEREUM_DEV);
-    let litecoin = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let ethereum = cluster.create_wallet(Network::ETHEREUM_DEV);
+    let litecoin = cluster.create_wallet(Network::LITECOIN_REGTEST);
     // The HSM has the whole key. `honest` logs a payment up to where signers can sign it.
-    let transfer = ethereum.honest(&mut world.forge).intent.transfer;
-    catch_up(&world, HSM);
-    let before = consumed(&world, HSM);
-    let signed: BTreeSet<_> = at_once(&world, HSM, &Order::SignAlone { transfer, attempt: 1 })
+    let transfer = ethereum.honest(&mut cluster.ledger).intent.transfer;
+    catch_up(&cluster, HSM);
+    let before = consumed(&cluster, HSM);
+    let signed: BTreeSet<_> = at_once(&cluster, HSM, &Order::SignAlone { transfer, attempt: 1 })
         .into_iter()
         .map(|reply| match reply {
             Reply::Signatures { signatures } => signatures,
@@ -52,24 +51,24 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
         })
         .collect();
     assert!(!signed.is_empty());
-    nothing_more("sign-eight-orders-to-token", consumed(&world, HSM) == before + 1);
-    world.pays(&ethereum);
+    nothing_more("sign-eight-orders-to-token", consumed(&cluster, HSM) == before + 1);
+    cluster.pays(&ethereum);
 
     // Signer 0 has a share, so the order begins a signing session.
-    let transfer = litecoin.honest(&mut world.forge).intent.transfer;
-    catch_up(&world, 0);
-    let before = consumed(&world, 0);
-    let replies = at_once(&world, 0, &commit(transfer, 1));
+    let transfer = litecoin.honest(&mut cluster.ledger).intent.transfer;
+    catch_up(&cluster, 0);
+    let before = consumed(&cluster, 0);
+    let replies = at_once(&cluster, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
         replies.iter().partition(|reply| matches!(reply, Reply::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
     assert!(others.iter().all(|reply| matches!(reply, Reply::Refused(_))), "{others:?}");
-    nothing_more("sign-eight-orders-to-share", consumed(&world, 0) == before + 1);
-    world.pays(&litecoin);
+    nothing_more("sign-eight-orders-to-share", consumed(&cluster, 0) == before + 1);
+    cluster.pays(&litecoin);
 }
 
-fn at_once(world: &World, signer: usize, order: &Order) -> Vec<Reply> {
-    let links: Vec<_> = (0..AT_ONCE).map(|_| world.link(signer)).collect();
+fn at_once(cluster: &Cluster, signer: usize, order: &Order) -> Vec<Reply> {
+    let links: Vec<_> = (0..AT_ONCE).map(|_| cluster.link(signer)).collect();
     std::thread::scope(|scope| {
         let threads: Vec<_> =
             links.into_iter().map(|mut link| scope.spawn(move || link.ask(order))).collect();
@@ -79,25 +78,24 @@ fn at_once(world: &World, signer: usize, order: &Order) -> Vec<Reply> {
 
 #[test]
 fn only_one_of_two_servers_gets_partial_signatures() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    let transfer = custody.honest(&mut world.forge).intent.transfer;
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let work = Work::Attempt { transfer, attempt: 1 };
     let first_session = session();
     let second_session = session();
-    let (first, _) = world.round(&SIGNERS, work, &first_session, 1, &ProtocolMessages::default());
+    let (first, _) = cluster.round(&SIGNERS, work, &first_session, 1, &ProtocolMessages::default());
     let (_second, _) =
-        world.round(&SIGNERS, work, &second_session, 1, &ProtocolMessages::default());
+        cluster.round(&SIGNERS, work, &second_session, 1, &ProtocolMessages::default());
     // For each attempt, a signer continues only the newest session.
     for signer in SIGNERS {
-        let reply = step(&mut world.reader(signer), work, &first_session, 2, first.clone());
+        let reply = step(&mut cluster.reader(signer), work, &first_session, 2, first.clone());
         answers("sign-two-servers", &reply);
         // One server's session with the other server's commitments.
-        let reply = step(&mut world.reader(signer), work, &second_session, 2, first.clone());
+        let reply = step(&mut cluster.reader(signer), work, &second_session, 2, first.clone());
         answers("sign-two-servers-mixed", &reply);
     }
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -113,49 +111,48 @@ fn copy(from: &Path, to: &Path) {
 /// witnesses have seen.
 #[test]
 fn a_signer_from_an_old_disk_image_signs_no_other_history() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    world.pays(&custody);
-    let image = root.path().join("image");
-    world.signers[0].kill();
-    copy(&world.signers[0].data, &image);
-    world.signers[0].start();
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    cluster.pays(&wallet);
+    let image = cluster.root.path().join("image");
+    cluster.signers[0].kill();
+    copy(&cluster.signers[0].data, &image);
+    cluster.signers[0].start();
     // The signer consumes an attempt after the image was taken, and then loses its disk.
-    let common = world.forge.clone();
-    let coin = custody.fund(&mut world.forge);
-    let request = custody.ask_and_approve(&mut world.forge);
-    custody.authorise_honestly(&mut world.forge, &request, &coin);
+    let common = cluster.ledger.clone();
+    let coin = wallet.fund(&mut cluster.ledger);
+    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
-    world.signers[0].kill();
-    let data = world.signers[0].data.clone();
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    cluster.signers[0].kill();
+    let data = cluster.signers[0].data.clone();
     std::fs::remove_dir_all(&data).unwrap();
     copy(&image, &data);
-    world.signers[0].start();
+    cluster.signers[0].start();
 
     // The server shows it another history, which forks where the image was taken.
     let mut other = common;
-    let stolen = custody.honest(&mut other).intent.transfer;
-    let mut link = world.link(0);
+    let stolen = wallet.honest(&mut other).intent.transfer;
+    let mut link = cluster.link(0);
     let head = link.head();
-    link.follow(other.after(head.position));
+    link.follow(&other.after(head.position));
     answers("time-old-disk-image-other-history", &link.commit(stolen, 1));
     // Four outside witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
     let reply = link.ask(&Order::Checkpoint { checkpoint: few });
     answers("time-old-disk-image-few-witnesses", &reply);
     // The restored signer followed a false log, so its operator restores the disk again.
-    world.signers[0].kill();
+    cluster.signers[0].kill();
     std::fs::remove_dir_all(&data).unwrap();
     copy(&image, &data);
-    world.signers[0].start();
+    cluster.signers[0].start();
     // The same attempt is the same transaction.
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
-    let mut attempt = custody.attempt(custody.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-    custody.authorise(&mut world.forge, &request, attempt, spends);
-    answers("time-old-disk-image-replaced-attempt", &world.reader(0).commit(transfer, 1));
-    world.pays(&custody);
+    wallet.authorise(&mut cluster.ledger, &request, attempt, spends);
+    answers("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
+    cluster.pays(&wallet);
 }

@@ -24,26 +24,37 @@ use strongroom_domain::{
     KeyId, Network, ProposalId, SignerId, Spends, Stream, Timestamp, WalletId,
     charter::CharterEvent, charter::PolicyChanged,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::quorum,
+    names::{ANN, BEN, CAT, MAKER, OLA, label},
+};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet, ledger_for,
+    wallet::{FEE, FEE_CAP, TransferRequest, strange_address},
+};
 use uuid::Uuid;
 
 use super::entries::{Lie, tell, written};
-use super::forge::{Forge, strange_address};
-use super::founding::{board, label};
+use super::forgery::Forgery as _;
 use super::governed::{agree, ask, change_policy, next};
 use super::proofs::says_what_is_owed_and_held;
-use super::transactions::{Custody, FEE, FEE_CAP, TransferRequest};
 
 /// Writes a command, but changes the last of the events that follow from it.
-fn instead_of_last(forge: &mut Forge, command: Command, change: impl FnOnce(&mut Event)) {
-    let mut events = forge.decide(command.clone());
+fn instead_of_last(ledger: &mut TestLedger, command: Command, change: impl FnOnce(&mut Event)) {
+    let mut events = ledger.decide(command.clone());
     change(&mut events.last_mut().unwrap().1);
-    forge.write(command, events);
+    ledger.force(command, events);
 }
 
 /// Requests a payment, but opens a proposal for a different one.
-fn another_question(forge: &mut Forge, custody: &Custody, change: impl FnOnce(&mut Intent)) {
-    let (_, command) = custody.request(forge);
-    instead_of_last(forge, command, |event| {
+fn another_question(
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
+    change: impl FnOnce(&mut Intent),
+) {
+    let (_, command) = wallet.request(ledger);
+    instead_of_last(ledger, command, |event| {
         let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!("{event:?}") };
         let Subject::Transfer(ProposedTransfer { intent, .. }) = &mut opened.subject else {
             panic!()
@@ -53,15 +64,19 @@ fn another_question(forge: &mut Forge, custody: &Custody, change: impl FnOnce(&m
 }
 
 /// Writes a policy without destinations as if this proposal had been approved for it.
-fn enacted(forge: &mut Forge, proposal: ProposalId) {
-    let mut policy = next(forge);
+fn enacted(ledger: &mut TestLedger, proposal: ProposalId) {
+    let mut policy = next(ledger);
     policy.destinations.clear();
     let changed = CharterEvent::from(PolicyChanged { proposal, policy });
-    forge.force(Command::EnactPolicy { proposal }, Stream::Charter, changed);
+    ledger.force_event(Command::EnactPolicy { proposal }, Stream::Charter, changed);
 }
 
 /// Opens a proposal with changed fields.
-fn opened_as(f: &mut Forge, c: &Custody, change: impl FnOnce(&mut Opened)) -> Vec<LogEntry> {
+fn opened_as(
+    f: &mut TestLedger,
+    c: &TestWallet,
+    change: impl FnOnce(&mut Opened),
+) -> Vec<LogEntry> {
     let before = f.head();
     let (_, command) = c.request(f);
     instead_of_last(f, command, |event| {
@@ -98,10 +113,7 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
         ("question-longer-life", |f, c| {
             opened_as(f, c, |opened| opened.expires_at = opened.expires_at.plus_seconds(3_600))
         }),
-        ("question-another-maker", |f, c| {
-            let maker = f.people.approvers[0].id;
-            opened_as(f, c, |opened| opened.maker = maker)
-        }),
+        ("question-another-maker", |f, c| opened_as(f, c, |opened| opened.maker = ANN)),
         ("question-lower-quorum-than-policys", |f, c| {
             let (before, (_, command)) = (f.head(), c.request(f));
             instead_of_last(f, command, |event| {
@@ -115,14 +127,14 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
             let mut events = f.decide(command.clone());
             events
                 .retain(|(_, event)| !matches!(event, Event::Account(AccountEvent::HoldPlaced(_))));
-            f.write(command, events);
+            f.force(command, events);
             written(f, before)
         }),
         ("question-transfer-asked-for-twice", |f, c| {
             let (before, (_, command)) = (f.head(), c.request(f));
             let events = f.decide(command.clone());
             f.run(command.clone());
-            f.write(command, events);
+            f.force(command, events);
             written(f, before)
         }),
     ]
@@ -141,14 +153,14 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             let mut policy = next(f);
             policy.destinations.clear();
             let proposal = ask(f, Subject::PolicyChange(policy));
-            f.approve(proposal, 1);
+            f.approve(proposal, &[BEN]);
             enacted(f, proposal);
             written(f, before)
         }),
         ("power-policy-of-lone-approvers", |f, c| {
             let before = f.head();
             // A valid rule, because other rules can require more approvals. Here none does.
-            let alone = Demand::Approvals(Approvals { require: board(1) });
+            let alone = Demand::Approvals(Approvals { require: quorum(1, "board") });
             change_policy(f, |policy| policy.rules[1].demand = alone);
             let (request, command) = c.request(f);
             let mut events = f.decide(command.clone());
@@ -158,22 +170,23 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             assert_eq!(requested.proposal.replace(request.proposal), None);
             let decision = &mut requested.decision;
             decision.verdicts.iter_mut().for_each(|verdict| verdict.passed = true);
-            decision.quorums = Quorums(vec![Quorum { approvals: 1, group: f.people.board() }]);
-            f.write(command, events);
+            decision.quorums =
+                Quorums(vec![Quorum { approvals: 1, group: [ANN, BEN, CAT].into() }]);
+            f.force(command, events);
             written(f, before)
         }),
         ("power-another-policy-than-approved-one", |f, _| {
             let before = f.head();
             let policy = next(f);
             let proposal = ask(f, Subject::PolicyChange(policy));
-            f.agree(proposal);
+            f.reach_quorum(proposal);
             enacted(f, proposal);
             written(f, before)
         }),
         ("power-second-charter", |f, _| {
             let before = f.head();
-            let other = Forge::found(Vec::new(), f.time);
-            f.write_payload(other.entries[0].payload.clone());
+            let other = ledger_for(Vec::new(), f.now);
+            f.force_payload(other.entries[0].payload.clone());
             written(f, before)
         }),
         ("power-key-confirmed-by-forger", |f, c| {
@@ -186,7 +199,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 signature: vec![1; 64].into(),
             };
             let (key, event) = (c.key, KeyEvent::from(confirmed.clone()));
-            f.force(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
+            f.force_event(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
             written(f, before)
         }),
         ("power-deposit-credited-too-early", |f, c| {
@@ -200,7 +213,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             credited.confirmations = 1;
             let Command::CreditDeposit { confirmations, .. } = &mut command else { panic!() };
             *confirmations = 1;
-            f.write(command, events);
+            f.force(command, events);
             written(f, before)
         }),
         ("power-attempt-that-nobody-approved", |f, c| {
@@ -262,7 +275,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             drop(c.fund(f));
             agree(f, ProveReserves {}.into());
             says_what_is_owed_and_held(f, c);
-            let (wallet, signature) = (c.wallet, "smp7".to_owned());
+            let (wallet, signature) = (c.id, "smp7".to_owned());
             f.run(Command::ProveReserves(Proven { epoch: 1, wallet, signature }));
             written(f, before)
         }),
@@ -281,20 +294,20 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-label-of-invented-proposal", |f, c| {
             let before = f.head();
-            let (wallet, maker) = (Labelled::Wallet(c.wallet), f.people.maker);
+            let (wallet, maker) = (Labelled::Wallet(c.id), MAKER);
             f.run(Command::ChangeLabel { labelled: wallet, label: label("hot"), person: maker });
             // The command can't name a proposal.
             let command =
                 Command::ChangeLabel { labelled: wallet, label: label("cold"), person: maker };
             let proposal = Some(ProposalId(Uuid::now_v7()));
             let changed = LabelChanged { labelled: wallet, label: label("cold"), proposal };
-            f.force(command, Stream::Labels, LabelEvent::from(changed));
+            f.force_event(command, Stream::Labels, LabelEvent::from(changed));
             written(f, before)
         }),
         ("power-difference-dated-1970", |f, c| {
             let before = f.head();
             let kind = DifferenceKind::Balance {
-                wallet: c.wallet,
+                wallet: c.id,
                 asset: c.network.native_asset(),
                 ledger: Amount::new(1),
                 chain: Amount::new(2),
@@ -302,8 +315,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 block: BlockRef { height: 9, hash: "0".repeat(64) },
             };
             let difference = DifferenceId(Uuid::now_v7());
-            let difference_found = DifferenceFound { difference, kind, owner: f.people.officer };
-            f.time = Timestamp::EPOCH;
+            let difference_found = DifferenceFound { difference, kind, owner: OLA };
+            f.now = Timestamp::EPOCH;
             f.run(Command::FindDifference(difference_found));
             written(f, before)
         }),
@@ -312,60 +325,65 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
 
 /// Records an address as the wallet's next one.
 fn derived(
-    forge: &mut Forge,
-    custody: &Custody,
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
     path: AddressPath,
     address: Address,
 ) -> Vec<LogEntry> {
-    let before = forge.head();
-    let account = (path.branch == Branch::Deposit).then_some(custody.account);
+    let before = ledger.head();
+    let account = (path.branch == Branch::Deposit).then_some(wallet.account);
     let derived = AddressDerived { address, path, account };
-    forge.run(Command::DeriveAddress { wallet: custody.wallet, derived });
-    written(forge, before)
+    ledger.run(Command::DeriveAddress { wallet: wallet.id, derived });
+    written(ledger, before)
 }
 
 /// Writes an honest attempt without checking any rule.
-fn force_attempt(forge: &mut Forge, custody: &Custody, request: &TransferRequest, coin: &Coin) {
-    let (attempt, spends) = custody.honest_attempt(forge, request, coin);
+fn force_attempt(
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
+    request: &TransferRequest,
+    coin: &Coin,
+) {
+    let (attempt, spends) = wallet.honest_attempt(ledger, request, coin);
     let transfer = request.intent.transfer;
     let outpoints = vec![coin.outpoint.clone()];
     let reserved = WalletEvent::from(UtxosReserved { transfer, outpoints });
     let authorised = TransferEvent::from(attempt.clone());
     let events = vec![
-        (Stream::Wallet(custody.wallet), reserved.into()),
+        (Stream::Wallet(wallet.id), reserved.into()),
         (Stream::Transfer(transfer), authorised.into()),
     ];
-    forge.write(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
+    ledger.force(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
 }
 
 /// Writes that a transfer failed, but not that its hold ended.
-fn force_failure(forge: &mut Forge, request: &TransferRequest, abstentions: Vec<Abstention>) {
+fn force_failure(ledger: &mut TestLedger, request: &TransferRequest, abstentions: Vec<Abstention>) {
     let transfer = request.intent.transfer;
     let reason = "no".to_owned();
     let failed = Failed { reason: reason.clone(), abstentions: abstentions.clone() };
     let command = Command::FailTransfer { transfer, reason, abstentions };
-    forge.force(command, Stream::Transfer(transfer), TransferEvent::from(failed));
+    ledger.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
 }
 
 fn altered_attempt(
-    forge: &mut Forge,
-    custody: &Custody,
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
     change: impl FnOnce(&mut AttemptAuthorised),
 ) -> Vec<LogEntry> {
-    let before = forge.head();
-    let coin = custody.fund(forge);
-    let request = custody.ask_and_approve(forge);
-    let mut attempt = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
+    let before = ledger.head();
+    let coin = wallet.fund(ledger);
+    let request = wallet.ask_and_approve(ledger);
+    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
     let spends = Spends::Utxos(vec![coin.outpoint]);
     let transfer = request.intent.transfer;
     let honest =
         Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
-    let mut events = forge.decide(honest);
+    let mut events = ledger.decide(honest);
     change(&mut attempt);
     let authorised = TransferEvent::from(attempt.clone());
     *events.last_mut().unwrap() = (Stream::Transfer(transfer), authorised.into());
-    forge.write(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
-    written(forge, before)
+    ledger.force(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
+    written(ledger, before)
 }
 
 #[test]

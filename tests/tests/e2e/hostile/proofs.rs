@@ -11,25 +11,28 @@ use strongroom_chains::bitcoin::multisig::{Partial, Places, UnsignedTx};
 use strongroom_chains::spend_proof::{payload, verify_proof};
 use strongroom_chains::{Context, Sender, messages};
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::key::{Custody as Kept, Halted, Proof, Protocol, Proven};
+use strongroom_domain::key::{Custody, Halted, Proof, Protocol, Proven};
 use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, KeyId, Network, SignerId, TransferId, statement,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{OLA, clock},
+};
+use strongroom_signer_testkit::TestWallet;
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::{Forge, clock};
+use super::cluster::{Cluster, HSM};
 use super::governed::agree;
 use super::rounds::{self, HOLDERS, PROTOCOLS, SIGNERS};
-use super::transactions::Custody;
-use super::world::{HSM, World};
 
 /// A key of three signers without its proof.
-pub(super) fn unproven(world: &mut World, protocol: Protocol) -> KeyId {
-    world.make_in_rounds(protocol, &HOLDERS)
+pub(super) fn unproven(cluster: &mut Cluster, protocol: Protocol) -> KeyId {
+    cluster.make_in_rounds(protocol, &HOLDERS)
 }
 
 fn named(signers: &[SignerId]) -> Vec<SignerBroadcast> {
@@ -62,26 +65,25 @@ fn message(reply: Reply) -> Bytes {
 }
 
 /// The first messages of both holders of a FROST key.
-fn committed(world: &World, key: KeyId, name: &Bytes) -> Vec<SignerBroadcast> {
-    let ids = [world.id(0), world.id(1)];
+fn committed(cluster: &Cluster, key: KeyId, name: &Bytes) -> Vec<SignerBroadcast> {
+    let ids = [cluster.id(0), cluster.id(1)];
     let say = |signer: usize| {
-        let message = message(world.reader(signer).ask(&step(key, 1, name, 1, named(&ids))));
-        SignerBroadcast { signer: world.id(signer), message }
+        let message = message(cluster.reader(signer).ask(&step(key, 1, name, 1, named(&ids))));
+        SignerBroadcast { signer: cluster.id(signer), message }
     };
     vec![say(0), say(1)]
 }
 
 #[test]
 fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let old = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let key = unproven(&mut world, protocol);
-        let ids = [world.id(0), world.id(1)];
+        let key = unproven(&mut cluster, protocol);
+        let ids = [cluster.id(0), cluster.id(1)];
         let me = ids[0];
         let other = ids[1];
-        let stranger = world.id(3);
+        let stranger = cluster.id(3);
         let first: Vec<(&str, Order)> = vec![
             ("proof-of-no-key", step(KeyId(Uuid::now_v7()), 1, &session(1), 1, named(&ids))),
             ("proof-of-another-epoch", step(key, 2, &session(1), 1, named(&ids))),
@@ -91,28 +93,28 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             ("proof-by-one-twice", step(key, 1, &session(1), 1, named(&[me, me]))),
             (
                 "proof-without-this-signer",
-                step(key, 1, &session(1), 1, named(&[other, world.id(2)])),
+                step(key, 1, &session(1), 1, named(&[other, cluster.id(2)])),
             ),
             ("proof-with-a-stranger", step(key, 1, &session(1), 1, named(&[me, stranger]))),
-            ("proof-by-all", step(key, 1, &session(1), 1, named(&[me, other, world.id(2)]))),
+            ("proof-by-all", step(key, 1, &session(1), 1, named(&[me, other, cluster.id(2)]))),
             ("proof-round-two-first", step(key, 1, &session(1), 2, named(&ids))),
             ("proof-round-three", step(key, 1, &session(1), 3, named(&ids))),
             ("proof-round-none", step(key, 1, &session(1), 0, named(&ids))),
         ];
         for (name, order) in first {
-            answers(name, &world.reader(0).ask(&order));
-            world.pays(&old);
+            answers(name, &cluster.reader(0).ask(&order));
+            cluster.pays(&old);
         }
-        let begun = world.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
+        let begun = cluster.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
         assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
         let again = step(key, 1, &session(2), 1, named(&ids));
-        answers("proof-session-again", &world.reader(0).ask(&again));
-        world.pays(&old);
+        answers("proof-session-again", &cluster.reader(0).ask(&again));
+        cluster.pays(&old);
         if protocol != Protocol::Dkls23Secp256k1 {
-            bent_commitments_are_refused(&mut world, key, &old);
+            bent_commitments_are_refused(&mut cluster, key, &old);
         }
         // The proof's session can't sign a transaction.
-        let begun = world.reader(0).ask(&step(key, 1, &session(30), 1, named(&ids)));
+        let begun = cluster.reader(0).ask(&step(key, 1, &session(30), 1, named(&ids)));
         assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
         let sign = Order::Step {
             work: Work::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 },
@@ -121,14 +123,14 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        answers("proof-session-for-a-payment", &world.reader(0).ask(&sign));
-        world.pays(&old);
-        proves(&mut world, key);
+        answers("proof-session-for-a-payment", &cluster.reader(0).ask(&sign));
+        cluster.pays(&old);
+        proves(&mut cluster, key);
         answers(
             "proof-of-shares-that-have-proven-themselves",
-            &world.reader(0).ask(&step(key, 1, &session(40), 1, named(&ids))),
+            &cluster.reader(0).ask(&step(key, 1, &session(40), 1, named(&ids))),
         );
-        world.pays(&old);
+        cluster.pays(&old);
     }
 }
 
@@ -136,8 +138,8 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
 type Bend = fn(&mut Vec<SignerBroadcast>, SignerId);
 
 /// For FROST's second round. The other protocol exchanges encrypted messages.
-fn bent_commitments_are_refused(world: &mut World, key: KeyId, old: &Custody) {
-    let stranger = world.id(3);
+fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWallet) {
+    let stranger = cluster.id(3);
     let bent: Vec<(&str, Bend)> = vec![
         ("proof-own-commitment-altered", |broadcasts, _| {
             broadcasts[0].message = broadcasts[1].message.clone();
@@ -147,153 +149,150 @@ fn bent_commitments_are_refused(world: &mut World, key: KeyId, old: &Custody) {
         ("proof-commitment-of-a-stranger", |broadcasts, stranger| broadcasts[1].signer = stranger),
     ];
     for (number, (name, bend)) in (10..).zip(bent) {
-        let broadcasts = committed(world, key, &session(number));
+        let broadcasts = committed(cluster, key, &session(number));
         let mut bent = broadcasts.clone();
         bend(&mut bent, stranger);
         let order = step(key, 1, &session(number), 2, bent);
-        answers(name, &world.reader(0).ask(&order));
-        world.pays(old);
+        answers(name, &cluster.reader(0).ask(&order));
+        cluster.pays(old);
         let right = step(key, 1, &session(number), 2, broadcasts);
-        let reply = world.reader(0).ask(&right);
+        let reply = cluster.reader(0).ask(&right);
         // Messages of signers that aren't in the session don't use up a nonce.
         if name == "proof-own-commitment-altered" {
             answers("proof-nonce-again", &reply);
         } else {
             assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
-            answers("proof-nonce-again", &world.reader(0).ask(&right));
+            answers("proof-nonce-again", &cluster.reader(0).ask(&right));
         }
-        world.pays(old);
+        cluster.pays(old);
     }
 }
 
 /// Each holder signs its part of the proof, and the log accepts the result.
-pub(super) fn proves(world: &mut World, key: KeyId) {
-    let active = world.forge.state.keys[&key].active().unwrap().clone();
-    let log = world.forge.state.charter.in_force().unwrap().log;
+pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
+    let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
+    let log = cluster.ledger.state.charter.in_force().unwrap().log;
     let text = statement::spend_proof(log, key, 1, &active.public_key);
-    let signatures = if active.plan.protocol.custody() == Kept::Shares {
-        let rounds = world.session(key, Work::Proof { key, epoch: 1 }, &SIGNERS);
-        let signed = world.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
+    let signatures = if active.plan.protocol.custody() == Custody::Shares {
+        let rounds = cluster.session(key, Work::Proof { key, epoch: 1 }, &SIGNERS);
+        let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]
     } else {
-        let holder = world.index(active.plan.participants[0]);
-        match world.reader(holder).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
+        let holder = cluster.index(active.plan.participants[0]);
+        match cluster.reader(holder).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
             Reply::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         }
     };
     verify_proof(&active, 1, &text, &signatures).unwrap();
-    world.forge.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
-    let now = world.forge.state.keys[&key].active().unwrap();
+    cluster.ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
+    let now = cluster.ledger.state.keys[&key].active().unwrap();
     assert_eq!(now.proof, Proof::Given { epoch: 1 });
 }
 
 #[test]
 fn a_quarantined_key_proves_nothing() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let old = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let key = unproven(&mut world, protocol);
-        let ids = [world.id(0), world.id(1)];
-        let halted = Halted { person: world.forge.people.officer, reason: "theft".to_owned() };
-        world.forge.run(Command::HaltKey { key, halted });
+        let key = unproven(&mut cluster, protocol);
+        let ids = [cluster.id(0), cluster.id(1)];
+        let halted = Halted { person: OLA, reason: "theft".to_owned() };
+        cluster.ledger.run(Command::HaltKey { key, halted });
         let order = step(key, 1, &session(1), 1, named(&ids));
-        answers("proof-of-a-quarantined-key", &world.reader(0).ask(&order));
-        world.pays(&old);
+        answers("proof-of-a-quarantined-key", &cluster.reader(0).ask(&order));
+        cluster.pays(&old);
     }
 }
 
 /// Records the liabilities of the open proof of reserves, and the wallet's balance.
-pub(super) fn says_what_is_owed_and_held(forge: &mut Forge, custody: &Custody) {
-    let open = forge.state.reserves.open().unwrap();
+pub(super) fn says_what_is_owed_and_held(ledger: &mut TestLedger, wallet: &TestWallet) {
+    let open = ledger.state.reserves.open().unwrap();
     let tree = Tree { depth: 1, root: Digest([7; 32]) };
     let trees = open.owed.keys().map(|asset| (*asset, tree)).collect();
-    let held = open.wallets[&custody.wallet].assets.iter();
+    let held = open.wallets[&wallet.id].assets.iter();
     let on_chain =
         held.map(|held| (held.asset, OnChain { chain: held.ledger, missing: Amount::ZERO }));
     let on_chain: BTreeMap<_, _> = on_chain.collect();
-    let wallets = [(custody.wallet, on_chain)].into();
+    let wallets = [(wallet.id, on_chain)].into();
     let block = BlockRef { height: 9, hash: "ab".repeat(32) };
-    let counted = Counted { epoch: 1, network: custody.network, block, wallets };
-    forge.run(Command::CommitReserves(Committed { epoch: 1, trees }));
-    forge.run(Command::CountReserves(counted));
+    let counted = Counted { epoch: 1, network: wallet.network, block, wallets };
+    ledger.run(Command::CommitReserves(Committed { epoch: 1, trees }));
+    ledger.run(Command::CountReserves(counted));
 }
 
 #[test]
 fn a_key_signs_once_for_the_reserves_in_the_log() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    let key = custody.key;
-    let without_wallet = unproven(&mut world, Protocol::FrostSecp256k1Tr);
-    let refuses = |world: &mut World, name: &str, key: KeyId, epoch: u32| {
-        let mut link = world.reader(0);
-        let messages = world.named(&SIGNERS);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let key = wallet.key;
+    let without_wallet = unproven(&mut cluster, Protocol::FrostSecp256k1Tr);
+    let refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
+        let mut link = cluster.reader(0);
+        let messages = cluster.named(&SIGNERS);
         let work = Work::Reserves { key, epoch };
         answers(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
-        world.pays(&custody);
+        cluster.pays(&wallet);
     };
-    refuses(&mut world, "reserves-while-no-proof-is-open", key, 1);
-    agree(&mut world.forge, ProveReserves {}.into());
-    refuses(&mut world, "reserves-before-the-log-says-what-is-owed", key, 1);
-    says_what_is_owed_and_held(&mut world.forge, &custody);
-    refuses(&mut world, "reserves-of-another-proof", key, 2);
-    refuses(&mut world, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
+    refuses(&mut cluster, "reserves-while-no-proof-is-open", key, 1);
+    agree(&mut cluster.ledger, ProveReserves {}.into());
+    refuses(&mut cluster, "reserves-before-the-log-says-what-is-owed", key, 1);
+    says_what_is_owed_and_held(&mut cluster.ledger, &wallet);
+    refuses(&mut cluster, "reserves-of-another-proof", key, 2);
+    refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
 
-    let rounds = world.session(key, Work::Reserves { key, epoch: 1 }, &SIGNERS);
-    let (sender, text) = request(&world, &custody);
+    let rounds = cluster.session(key, Work::Reserves { key, epoch: 1 }, &SIGNERS);
+    let (sender, text) = request(&cluster, &wallet);
     let form = messages(sender.network).unwrap();
     let payload = form.message(sender, &text).unwrap().sign;
-    let signed = world.combined(key, &[payload], &rounds).unwrap();
+    let signed = cluster.combined(key, &[payload], &rounds).unwrap();
     let signature = form.assemble_message(sender, &text, &signed[0]).unwrap();
-    let proven = reserves::Proven { epoch: 1, wallet: custody.wallet, signature };
-    world.forge.run(Command::ProveReserves(proven));
-    refuses(&mut world, "reserves-that-the-key-has-signed-for", key, 1);
+    let proven = reserves::Proven { epoch: 1, wallet: wallet.id, signature };
+    cluster.ledger.run(Command::ProveReserves(proven));
+    refuses(&mut cluster, "reserves-that-the-key-has-signed-for", key, 1);
 }
 
 /// What the key of a wallet signs for the open proof.
-fn request<'a>(world: &'a World, custody: &Custody) -> (Sender<'a>, String) {
-    let state = &world.forge.state;
+fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String) {
+    let state = &cluster.ledger.state;
     let log = state.charter.in_force().unwrap().log;
     let open = state.reserves.open().unwrap();
-    let text = statement::reserve_proof(log, open, custody.wallet).unwrap();
-    (Context::of(state, custody.wallet).unwrap().sender(), text)
+    let text = statement::reserve_proof(log, open, wallet.id).unwrap();
+    (Context::of(state, wallet.id).unwrap().sender(), text)
 }
 
 #[test]
 fn reserves_are_signed_in_the_form_of_each_network() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let device = world.custody(Network::ETHEREUM_DEV);
-    let mut shared = world.shared(Protocol::MultisigP2wsh);
-    drop(shared.fund(&mut world.forge));
-    agree(&mut world.forge, ProveReserves {}.into());
-    for custody in [&device, &shared.custody] {
-        says_what_is_owed_and_held(&mut world.forge, custody);
+    let mut cluster = Cluster::start(clock());
+    let device = cluster.create_wallet(Network::ETHEREUM_DEV);
+    let mut shared = cluster.shared(Protocol::MultisigP2wsh);
+    drop(shared.fund(&mut cluster.ledger));
+    agree(&mut cluster.ledger, ProveReserves {}.into());
+    for wallet in [&device, &shared.wallet] {
+        says_what_is_owed_and_held(&mut cluster.ledger, wallet);
     }
-    let signs = |custody: &Custody, holder: usize| -> [u8; 64] {
-        let work = Work::Reserves { key: custody.key, epoch: 1 };
-        let mut link = world.reader(holder);
+    let signs = |wallet: &TestWallet, holder: usize| -> [u8; 64] {
+        let work = Work::Reserves { key: wallet.key, epoch: 1 };
+        let mut link = cluster.reader(holder);
         match rounds::step(&mut link, work, &session(1), 1, rounds::ProtocolMessages::default()) {
             Reply::Signatures { signatures } => signatures[0].array().unwrap(),
             other => panic!("{other:?}"),
         }
     };
 
-    let (sender, text) = request(&world, &device);
+    let (sender, text) = request(&cluster, &device);
     let form = messages(sender.network).unwrap();
     let signature = form.assemble_message(sender, &text, &signs(&device, HSM)).unwrap();
     form.check_message(sender.network, &device.deposit, &text, &signature).unwrap();
 
-    let (sender, text) = request(&world, &shared.custody);
+    let (sender, text) = request(&cluster, &shared.wallet);
     let unsigned = UnsignedTx::of_message(sender, &text).unwrap();
     let places = Places::of_key(sender.key).unwrap();
-    let partials = world.cosigners.map(|holder| {
-        let signatures = vec![signs(&shared.custody, holder)];
-        Partial { place: places.signers[&world.id(holder)], signatures }
+    let partials = cluster.cosigners.map(|holder| {
+        let signatures = vec![signs(&shared.wallet, holder)];
+        Partial { place: places.signers[&cluster.id(holder)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();
-    form.check_message(sender.network, &shared.custody.deposit, &text, &signature).unwrap();
+    form.check_message(sender.network, &shared.wallet.deposit, &text, &signature).unwrap();
 }

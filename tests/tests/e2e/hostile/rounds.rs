@@ -8,12 +8,12 @@ use strongroom_chains::{TransferContext, check};
 use strongroom_domain::key::{Protocol, RoundPublished};
 use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::TestWallet;
 
 use super::catalogue::answers;
-use super::forge::clock;
+use super::cluster::Cluster;
 use super::link::Link;
-use super::transactions::Custody;
-use super::world::World;
 
 /// The protocols with the first part of their cases' ids.
 pub(super) const PROTOCOLS: [(&str, Protocol); 3] = [
@@ -60,7 +60,7 @@ pub(super) struct Dealt {
     pub(super) messages: ProtocolMessages,
 }
 
-impl World {
+impl Cluster {
     /// The messages that one signer gets: the public ones, and the encrypted ones for it.
     pub(super) fn messages_for(
         &self,
@@ -106,7 +106,7 @@ impl World {
     pub(super) fn publish(&mut self, key: KeyId, round: u16, messages: &ProtocolMessages) {
         for SignerBroadcast { signer, message } in messages.broadcasts.clone() {
             let published = RoundPublished { signer, epoch: 1, round, package: message };
-            self.forge.run(Command::PublishRound { key, published });
+            self.ledger.run(Command::PublishRound { key, published });
         }
     }
 
@@ -151,9 +151,9 @@ impl World {
     pub(super) fn confirms(&mut self, key: KeyId, replies: Vec<Reply>) {
         for reply in replies {
             let Reply::Confirmed { confirmed } = reply else { panic!("{reply:?}") };
-            self.forge.run(Command::ConfirmKey { key, confirmed });
+            self.ledger.run(Command::ConfirmKey { key, confirmed });
         }
-        assert!(self.forge.state.keys[&key].existing().is_ok(), "all confirmed the same key");
+        assert!(self.ledger.state.keys[&key].existing().is_ok(), "all confirmed the same key");
     }
 
     /// Runs an honest ceremony.
@@ -181,7 +181,7 @@ impl World {
         work: Work,
         signers: &[usize],
     ) -> Vec<ProtocolMessages> {
-        let protocol = self.forge.state.keys[&key].existing().unwrap().plan.protocol;
+        let protocol = self.ledger.state.keys[&key].existing().unwrap().plan.protocol;
         let session = session();
         let mut before = self.named(signers);
         let mut rounds = Vec::new();
@@ -201,7 +201,7 @@ impl World {
         payloads: &[SigningPayload],
         rounds: &[ProtocolMessages],
     ) -> Result<Vec<[u8; 64]>, CombineError> {
-        let active = self.forge.state.keys[&key].existing().unwrap();
+        let active = self.ledger.state.keys[&key].existing().unwrap();
         let numbered = |messages: &ProtocolMessages| -> ByParticipant<Vec<u8>> {
             let numbered_message = |broadcasts: &SignerBroadcast| {
                 (active.index_of(broadcasts.signer).unwrap(), broadcasts.message.0.clone())
@@ -214,18 +214,18 @@ impl World {
 
     /// The hashes that the current attempt's signers sign.
     pub(super) fn payloads(&self, transfer: TransferId) -> Vec<SigningPayload> {
-        check(&TransferContext::of(&self.forge.state, transfer).unwrap(), clock()).unwrap().sign
+        check(&TransferContext::of(&self.ledger.state, transfer).unwrap(), clock()).unwrap().sign
     }
 
     /// The signatures for a transfer's current attempt.
-    pub(super) fn signs(&self, custody: &Custody, transfer: TransferId) -> Vec<[u8; 64]> {
-        let attempts = self.forge.state.transfers[&transfer].attempts().unwrap();
+    pub(super) fn signs(&self, wallet: &TestWallet, transfer: TransferId) -> Vec<[u8; 64]> {
+        let attempts = self.ledger.state.transfers[&transfer].attempts().unwrap();
         let work = Work::Attempt { transfer, attempt: attempts.current.attempt };
         let places = 0..self.signers.len();
         let signers: Vec<_> =
-            places.filter(|signer| custody.signers.contains(&self.id(*signer))).collect();
-        let rounds = self.session(custody.key, work, &signers);
-        self.combined(custody.key, &self.payloads(transfer), &rounds).unwrap()
+            places.filter(|signer| wallet.signers.contains(&self.id(*signer))).collect();
+        let rounds = self.session(wallet.key, work, &signers);
+        self.combined(wallet.key, &self.payloads(transfer), &rounds).unwrap()
     }
 }
 
@@ -235,7 +235,7 @@ fn bent_letters(
     honest: &[PrivateMessage],
     foreign: &'static str,
     strange: &[PrivateMessage],
-    world: &World,
+    cluster: &Cluster,
 ) -> Vec<(&'static str, Vec<PrivateMessage>)> {
     let changed = |change: fn(&mut PrivateMessage)| {
         let mut private_messages = honest.to_vec();
@@ -243,11 +243,11 @@ fn bent_letters(
         private_messages
     };
     let mut from_another = honest.to_vec();
-    from_another[0].sender = world.id(super::world::HSM);
+    from_another[0].sender = cluster.id(super::cluster::HSM);
     let mut for_another = honest.to_vec();
-    for_another[0].receiver = world.id(2);
+    for_another[0].receiver = cluster.id(2);
     let mut own = honest.to_vec();
-    own[0].sender = world.id(0);
+    own[0].sender = cluster.id(0);
     let doubled = [honest, &honest[..1]].concat();
     vec![
         ("no-letters", Vec::new()),
@@ -269,55 +269,54 @@ fn bent_letters(
 /// Runs a whole ceremony. Before each round, wrong messages are refused and use nothing up.
 #[test]
 fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     for (prefix, protocol) in PROTOCOLS {
         let id = |case: &str| format!("{prefix}-{case}");
-        let other = world.request_key(protocol, &HOLDERS, true);
-        let others = world.dealt(other).messages;
-        let strange = world.messages_for(0, &others).private_messages;
-        let key = world.request_key(protocol, &HOLDERS, true);
+        let other = cluster.request_key(protocol, &HOLDERS, true);
+        let others = cluster.dealt(other).messages;
+        let strange = cluster.messages_for(0, &others).private_messages;
+        let key = cluster.request_key(protocol, &HOLDERS, true);
         let work = Work::Ceremony { key };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
-            let honest = world.messages_for(0, &before);
+            let honest = cluster.messages_for(0, &before);
             if !honest.private_messages.is_empty() {
                 let foreign = "letter-of-another-ceremony";
                 for (case, private_messages) in
-                    bent_letters(&honest.private_messages, foreign, &strange, &world)
+                    bent_letters(&honest.private_messages, foreign, &strange, &cluster)
                 {
                     let messages =
                         ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-                    let reply = step(&mut world.reader(0), work, &none, round, messages);
+                    let reply = step(&mut cluster.reader(0), work, &none, round, messages);
                     answers(&id(case), &reply);
-                    world.goes_on();
+                    cluster.goes_on();
                 }
-                let ahead = step(&mut world.reader(0), work, &none, round + 1, honest);
+                let ahead = step(&mut cluster.reader(0), work, &none, round + 1, honest);
                 answers(&id("round-too-far"), &ahead);
-                world.goes_on();
+                cluster.goes_on();
             }
-            let (messages, ended) = world.round(&HOLDERS, work, &none, round, &before);
+            let (messages, ended) = cluster.round(&HOLDERS, work, &none, round, &before);
             if !ended.is_empty() {
-                world.confirms(key, ended.into_iter().map(|(_, reply)| reply).collect());
+                cluster.confirms(key, ended.into_iter().map(|(_, reply)| reply).collect());
                 break;
             }
             // If a signer is asked again, for example after a lost answer, it repeats its messages.
             let (again, _) =
-                world.round(&HOLDERS, work, &none, round, &ProtocolMessages::default());
+                cluster.round(&HOLDERS, work, &none, round, &ProtocolMessages::default());
             assert_eq!(
                 (&again.broadcasts, &again.private_messages),
                 (&messages.broadcasts, &messages.private_messages)
             );
             if !messages.broadcasts.is_empty() {
                 // The next round starts when the log has all messages of this one.
-                let private_messages = world.messages_for(0, &messages);
-                let early = step(&mut world.reader(0), work, &none, round + 1, private_messages);
+                let private_messages = cluster.messages_for(0, &messages);
+                let early = step(&mut cluster.reader(0), work, &none, round + 1, private_messages);
                 answers(&id("round-that-log-does-not-show"), &early);
-                world.goes_on();
+                cluster.goes_on();
             }
-            world.publish(key, round, &messages);
+            cluster.publish(key, round, &messages);
             before = messages;
         }
     }
@@ -326,9 +325,8 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
 /// For the protocols that can sign payments.
 #[test]
 fn signing_rounds_refuse_messages_of_other_sessions() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
+    let mut cluster = Cluster::start(clock());
+    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     for (prefix, protocol) in PROTOCOLS {
         let network = match protocol {
             Protocol::FrostSecp256k1Tr => Network::LITECOIN_REGTEST,
@@ -336,83 +334,84 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
             _ => continue,
         };
         let id = |case: &str| format!("{prefix}-{case}");
-        let custody = world.custody_of(network, protocol, &HOLDERS, &SIGNERS);
-        let transfer = custody.honest(&mut world.forge).intent.transfer;
+        let wallet = cluster.create_wallet_with(network, protocol, &HOLDERS, &SIGNERS);
+        let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
         let work = Work::Attempt { transfer, attempt: 1 };
         let first = session();
         let second = session();
         for (case, session) in [("no-session", vec![]), ("short-session", vec![3; 15])] {
             let reply =
-                step(&mut world.reader(0), work, &Bytes(session), 1, ProtocolMessages::default());
+                step(&mut cluster.reader(0), work, &Bytes(session), 1, ProtocolMessages::default());
             answers(&id(case), &reply);
-            world.goes_on();
+            cluster.goes_on();
         }
-        let (old, _) = world.round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
-        let (messages, _) = world.round(&SIGNERS, work, &second, 1, &ProtocolMessages::default());
-        let again = step(&mut world.reader(0), work, &second, 1, ProtocolMessages::default());
+        let (old, _) = cluster.round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
+        let (messages, _) = cluster.round(&SIGNERS, work, &second, 1, &ProtocolMessages::default());
+        let again = step(&mut cluster.reader(0), work, &second, 1, ProtocolMessages::default());
         answers(&id("session-begun-twice"), &again);
-        world.goes_on();
-        let displaced = step(&mut world.reader(0), work, &first, 2, world.messages_for(0, &old));
+        cluster.goes_on();
+        let displaced =
+            step(&mut cluster.reader(0), work, &first, 2, cluster.messages_for(0, &old));
         answers(&id("session-before-last"), &displaced);
-        world.goes_on();
+        cluster.goes_on();
 
-        let honest = world.messages_for(0, &messages);
+        let honest = cluster.messages_for(0, &messages);
         if !honest.private_messages.is_empty() {
-            let strange = world.messages_for(0, &old).private_messages;
+            let strange = cluster.messages_for(0, &old).private_messages;
             let foreign = "letter-of-another-session";
             for (case, private_messages) in
-                bent_letters(&honest.private_messages, foreign, &strange, &world)
+                bent_letters(&honest.private_messages, foreign, &strange, &cluster)
             {
                 let bent = ProtocolMessages { private_messages, ..honest.clone() };
-                answers(&id(case), &step(&mut world.reader(0), work, &second, 2, bent));
-                world.goes_on();
+                answers(&id(case), &step(&mut cluster.reader(0), work, &second, 2, bent));
+                cluster.goes_on();
             }
         }
-        let ahead = step(&mut world.reader(0), work, &second, 3, honest.clone());
+        let ahead = step(&mut cluster.reader(0), work, &second, 3, honest.clone());
         answers(&id("round-too-far"), &ahead);
-        world.goes_on();
+        cluster.goes_on();
         for other in
-            [Work::Attempt { transfer, attempt: 2 }, Work::Change { key: custody.key, epoch: 2 }]
+            [Work::Attempt { transfer, attempt: 2 }, Work::Change { key: wallet.key, epoch: 2 }]
         {
-            let reply = step(&mut world.reader(0), other, &second, 2, honest.clone());
+            let reply = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
             assert!(matches!(reply, Reply::Refused(_)), "{reply:?}");
         }
 
         // The session still continues with its own messages, but not with those of round 1.
-        let (next, others) = world.round(&SIGNERS, work, &second, 2, &messages);
+        let (next, others) = cluster.round(&SIGNERS, work, &second, 2, &messages);
         assert!(others.is_empty(), "{others:?}");
-        let replayed = step(&mut world.reader(0), work, &second, 2, honest.clone());
+        let replayed = step(&mut cluster.reader(0), work, &second, 2, honest.clone());
         answers(&id("round-twice"), &replayed);
-        world.goes_on();
-        let stale = step(&mut world.reader(0), work, &second, 3, honest);
+        cluster.goes_on();
+        let stale = step(&mut cluster.reader(0), work, &second, 3, honest);
         answers(&id("letters-of-round-before"), &stale);
-        world.goes_on();
+        cluster.goes_on();
         let mut rounds = vec![messages, next.clone()];
         let last = signing_rounds(protocol).unwrap();
         if last == 3 {
-            let (sums, others) = world.round(&SIGNERS, work, &second, 3, &next);
+            let (sums, others) = cluster.round(&SIGNERS, work, &second, 3, &next);
             assert!(others.is_empty(), "{others:?}");
             rounds.push(sums);
         }
         // An altered partial signature makes no valid signature, and no signer combines them.
-        let payloads = world.payloads(transfer);
-        world.combined(custody.key, &payloads, &rounds).unwrap();
+        let payloads = cluster.payloads(transfer);
+        cluster.combined(wallet.key, &payloads, &rounds).unwrap();
         let sums = rounds.last_mut().unwrap();
         sums.broadcasts[1].message.0[10] ^= 1;
-        let reply = step(&mut world.reader(0), work, &second, last + 1, sums.clone());
+        let reply = step(&mut cluster.reader(0), work, &second, last + 1, sums.clone());
         answers(&id("changed-sum"), &reply);
-        world.goes_on();
-        assert!(world.combined(custody.key, &payloads, &rounds).is_err());
+        cluster.goes_on();
+        assert!(cluster.combined(wallet.key, &payloads, &rounds).is_err());
 
         // After a restart the session is lost, and another one signs.
         let third = session();
-        let (messages, _) = world.round(&SIGNERS, work, &third, 1, &ProtocolMessages::default());
-        world.restart(1);
-        let forgotten = world.messages_for(1, &messages);
-        let forgotten = step(&mut world.reader(1), work, &third, 2, forgotten);
+        let (messages, _) = cluster.round(&SIGNERS, work, &third, 1, &ProtocolMessages::default());
+        cluster.restart(1);
+        let forgotten = cluster.messages_for(1, &messages);
+        let forgotten = step(&mut cluster.reader(1), work, &third, 2, forgotten);
         answers(&id("session-from-before-restart"), &forgotten);
-        world.goes_on();
-        let signatures = world.signs(&custody, transfer);
-        world.assemble(transfer, &signatures);
+        cluster.goes_on();
+        let signatures = cluster.signs(&wallet, transfer);
+        cluster.assemble(transfer, &signatures);
     }
 }

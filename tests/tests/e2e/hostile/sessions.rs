@@ -5,13 +5,14 @@
 use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
 use strongroom_domain::transfer::{Abstention, Failed, TransferEvent};
 use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
+use strongroom_domain_testkit::names::clock;
+use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
 use super::catalogue::answers;
-use super::forge::clock;
+use super::cluster::Cluster;
+use super::forgery::Forgery as _;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
 use super::stuck::cancelled;
-use super::transactions::FEE;
-use super::world::World;
 
 /// The results of an honest first round, and values for wrong second rounds.
 struct FirstRound {
@@ -91,182 +92,179 @@ fn second_rounds() -> Vec<(&'static str, Bent)> {
 
 /// Asks the first signer for its second round.
 fn sign(
-    world: &World,
+    cluster: &Cluster,
     transfer: TransferId,
     attempt: u32,
     session: &Bytes,
     broadcasts: Vec<SignerBroadcast>,
 ) -> Reply {
     let messages = ProtocolMessages { broadcasts, private_messages: Vec::new() };
-    step(&mut world.reader(0), Work::Attempt { transfer, attempt }, session, 2, messages)
+    step(&mut cluster.reader(0), Work::Attempt { transfer, attempt }, session, 2, messages)
 }
 
-fn begin(world: &World, transfer: TransferId) -> FirstRound {
+fn begin(cluster: &Cluster, transfer: TransferId) -> FirstRound {
     let work = Work::Attempt { transfer, attempt: 1 };
     let (session, other_session) = (session(), session());
-    world.round(&SIGNERS[1..], work, &other_session, 1, &ProtocolMessages::default());
-    let (messages, others) = world.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+    cluster.round(&SIGNERS[1..], work, &other_session, 1, &ProtocolMessages::default());
+    let (messages, others) =
+        cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
     assert!(others.is_empty(), "{others:?}");
     FirstRound {
         transfer,
         session,
         other_session,
         committed: messages.broadcasts,
-        stranger: world.id(2),
+        stranger: cluster.id(2),
     }
 }
 
 #[test]
 fn a_second_round_refuses_other_first_rounds() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    let transfer = custody.honest(&mut world.forge).intent.transfer;
-    let other = custody.honest(&mut world.forge).intent.transfer;
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let other = wallet.honest(&mut cluster.ledger).intent.transfer;
     for (name, bent) in second_rounds() {
-        let round = begin(&world, transfer);
+        let round = begin(&cluster, transfer);
         let (session, broadcasts) = bent(&round);
-        let reply = sign(&world, round.transfer, 1, &session, broadcasts);
+        let reply = sign(&cluster, round.transfer, 1, &session, broadcasts);
         answers(name, &reply);
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
 
-    let first = begin(&world, transfer);
-    let second = begin(&world, other);
-    let reply = sign(&world, transfer, 1, &second.session, second.committed.clone());
+    let first = begin(&cluster, transfer);
+    let second = begin(&cluster, other);
+    let reply = sign(&cluster, transfer, 1, &second.session, second.committed.clone());
     answers("sign-another-transfers-session", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
     let mixed = vec![first.committed[0].clone(), second.committed[1].clone()];
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
-    let reply = sign(&world, transfer, 1, &first.session, mixed.clone());
+    let reply = sign(&cluster, transfer, 1, &first.session, mixed.clone());
     assert!(matches!(reply, Reply::Stepped { .. }));
-    answers("sign-session-twice", &sign(&world, transfer, 1, &first.session, mixed));
-    world.pays(&custody);
-    let reply = sign(&world, transfer, 1, &first.session, first.committed);
+    answers("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
+    cluster.pays(&wallet);
+    let reply = sign(&cluster, transfer, 1, &first.session, first.committed);
     answers("sign-session-twice-with-other-commitments", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
 
-    let first = begin(&world, transfer);
-    let second = begin(&world, transfer);
-    let reply = sign(&world, transfer, 1, &first.session, first.committed);
+    let first = begin(&cluster, transfer);
+    let second = begin(&cluster, transfer);
+    let reply = sign(&cluster, transfer, 1, &first.session, first.committed);
     answers("sign-session-that-another-took-place-of", &reply);
-    world.pays(&custody);
-    world.restart(0);
-    let reply = sign(&world, transfer, 1, &second.session, second.committed);
+    cluster.pays(&wallet);
+    cluster.restart(0);
+    let reply = sign(&cluster, transfer, 1, &second.session, second.committed);
     answers("sign-session-from-before-restart", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 #[test]
 fn a_second_round_of_a_replaced_attempt_is_refused() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    let coin = custody.fund(&mut world.forge);
-    let request = custody.ask_and_approve(&mut world.forge);
-    custody.authorise_honestly(&mut world.forge, &request, &coin);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let coin = wallet.fund(&mut cluster.ledger);
+    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    let begun = begin(&world, transfer);
+    let begun = begin(&cluster, transfer);
 
-    let (mut attempt, spends) = custody.honest_attempt(&world.forge, &request, &coin);
+    let (mut attempt, spends) = wallet.honest_attempt(&cluster.ledger, &request, &coin);
     attempt.attempt = 2;
-    attempt.unsigned = custody.psbt(&request.intent, &coin, 2 * FEE);
+    attempt.unsigned = wallet.psbt(&request.intent, &coin, 2 * FEE);
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
-    custody.authorise(&mut world.forge, &request, attempt, spends);
-    let reply = sign(&world, transfer, 1, &begun.session, begun.committed.clone());
+    wallet.authorise(&mut cluster.ledger, &request, attempt, spends);
+    let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
     answers("sign-round-two-of-attempt-that-was-replaced", &reply);
-    world.pays(&custody);
-    let reply = sign(&world, transfer, 2, &begun.session, begun.committed);
+    cluster.pays(&wallet);
+    let reply = sign(&cluster, transfer, 2, &begun.session, begun.committed);
     answers("sign-first-attempts-session-under-seconds-number", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
 
-    let other = world.custody(Network::LITECOIN_REGTEST);
-    let coin = custody.fund(&mut world.forge);
-    let request = custody.ask_and_approve(&mut world.forge);
-    custody.authorise_honestly(&mut world.forge, &request, &coin);
+    let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let coin = wallet.fund(&mut cluster.ledger);
+    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    let begun = begin(&world, transfer);
-    cancelled(&mut world, &custody, &request, &coin);
-    let reply = sign(&world, transfer, 1, &begun.session, begun.committed);
+    let begun = begin(&cluster, transfer);
+    cancelled(&mut cluster, &wallet, &request, &coin);
+    let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed);
     answers("sign-round-two-after-transfer-failed", &reply);
-    world.pays(&other);
+    cluster.pays(&other);
 }
 
-fn abstain(world: &mut World, signer: usize, transfer: TransferId) -> Abstention {
-    match world.reader(signer).ask(&Order::Abstain { transfer }) {
-        Reply::Abstained { signature } => Abstention { signer: world.id(signer), signature },
+fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Abstention {
+    match cluster.reader(signer).ask(&Order::Abstain { transfer }) {
+        Reply::Abstained { signature } => Abstention { signer: cluster.id(signer), signature },
         other => panic!("signer {signer} did not abstain: {other:?}"),
     }
 }
 
 #[test]
 fn a_signer_either_consumes_an_attempt_or_abstains() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let [custody, other] = [(); 2].map(|()| world.custody(Network::LITECOIN_REGTEST));
-    let coin = custody.fund(&mut world.forge);
-    let request = custody.ask_and_approve(&mut world.forge);
-    custody.authorise_honestly(&mut world.forge, &request, &coin);
+    let mut cluster = Cluster::start(clock());
+    let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let coin = wallet.fund(&mut cluster.ledger);
+    let request = wallet.ask_and_approve(&mut cluster.ledger);
+    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    let Reply::Stepped { .. } = world.reader(0).commit(transfer, 1) else { panic!() };
+    let Reply::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
     for restarted in [false, true] {
         if restarted {
-            world.restart(0);
-            world.restart(1);
+            cluster.restart(0);
+            cluster.restart(1);
         }
-        let reply = world.reader(0).ask(&Order::Abstain { transfer });
+        let reply = cluster.reader(0).ask(&Order::Abstain { transfer });
         answers("sign-sworn-off-after-it-was-consumed", &reply);
-        world.pays(&custody);
-        let first = abstain(&mut world, 1, transfer);
-        assert_eq!(first, abstain(&mut world, 1, transfer), "the same word each time");
-        let reply = world.reader(1).commit(transfer, 1);
+        cluster.pays(&wallet);
+        let first = abstain(&mut cluster, 1, transfer);
+        assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
+        let reply = cluster.reader(1).commit(transfer, 1);
         answers("sign-consumed-after-it-was-sworn-off", &reply);
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
-    let reply = world.reader(0).ask(&Order::Abstain { transfer: unknown });
+    let reply = cluster.reader(0).ask(&Order::Abstain { transfer: unknown });
     answers("sign-swearing-off-what-nobody-asked-for", &reply);
-    world.pays(&custody);
+    cluster.pays(&wallet);
     // Two of the three holders abstain. But the third was never asked to sign, and the first was.
-    let abstentions = vec![abstain(&mut world, 1, transfer), abstain(&mut world, 2, transfer)];
+    let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
     let failed = Failed { reason: "for the test".to_owned(), abstentions };
     let Failed { reason, abstentions } = failed.clone();
     let command = Command::FailTransfer { transfer, reason, abstentions };
-    let before = world.forge.head().position;
-    let mut lie = world.forge.clone();
-    lie.force(command, Stream::Transfer(transfer), TransferEvent::from(failed));
-    world.lied_to("sign-failure-without-the-word-of-one-who-signed", lie.after(before));
+    let before = cluster.ledger.head().position;
+    let mut lie = cluster.ledger.clone();
+    lie.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
+    cluster.lied_to("sign-failure-without-the-word-of-one-who-signed", &lie.after(before));
     // A holder that abstained signs the cancellation.
-    cancelled(&mut world, &custody, &request, &coin);
-    world.pays(&other);
+    cancelled(&mut cluster, &wallet, &request, &coin);
+    cluster.pays(&other);
 }
 
 #[test]
 fn a_key_signs_by_its_own_protocol_and_with_its_own_holders() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let coins = world.custody(Network::LITECOIN_REGTEST);
-    let account = world.custody(Network::ETHEREUM_DEV);
-    let by_shares = coins.honest(&mut world.forge).intent.transfer;
-    let by_token = account.honest(&mut world.forge).intent.transfer;
-    let hsm = super::world::HSM;
-    let reply = world.reader(0).sign_alone(by_shares, 1);
+    let mut cluster = Cluster::start(clock());
+    let coins = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let account = cluster.create_wallet(Network::ETHEREUM_DEV);
+    let by_shares = coins.honest(&mut cluster.ledger).intent.transfer;
+    let by_token = account.honest(&mut cluster.ledger).intent.transfer;
+    let hsm = super::cluster::HSM;
+    let reply = cluster.reader(0).sign_alone(by_shares, 1);
     answers("sign-share-asked-to-sign-alone", &reply);
-    world.pays(&coins);
-    let reply = world.reader(hsm).commit(by_token, 1);
+    cluster.pays(&coins);
+    let reply = cluster.reader(hsm).commit(by_token, 1);
     answers("sign-token-asked-for-round-one", &reply);
-    world.pays(&account);
-    answers("sign-holder-that-is-not-of-attempt", &world.reader(2).commit(by_shares, 1));
-    world.pays(&coins);
-    answers("sign-signer-that-holds-no-share", &world.reader(hsm).commit(by_shares, 1));
-    world.pays(&coins);
-    world.pays(&coins);
-    answers("sign-signer-that-holds-no-share", &world.reader(0).sign_alone(by_token, 1));
+    cluster.pays(&account);
+    answers("sign-holder-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
+    cluster.pays(&coins);
+    answers("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
+    cluster.pays(&coins);
+    cluster.pays(&coins);
+    answers("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
     let work = Work::Attempt { transfer: by_token, attempt: 1 };
-    let reply = step(&mut world.reader(hsm), work, &session(), 2, ProtocolMessages::default());
+    let reply = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
     answers("sign-token-asked-for-round-two", &reply);
-    world.pays(&account);
-    world.pays(&coins);
-    world.pays(&account);
+    cluster.pays(&account);
+    cluster.pays(&coins);
+    cluster.pays(&account);
 }

@@ -8,29 +8,31 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_domain::{Digest, SignerId, charter};
+use strongroom_domain::{Bytes, Digest, LogId, Timestamp, charter, signer::ProgramReport};
+use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::{
     custodian::quick_key,
     deployment::{Programs, SignerProcess},
 };
 use strongroom_signer::{
-    identity::{self, Identity},
+    identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
     order::{Signer, SignerParts},
     transport::PinnedServers,
 };
+use strongroom_signer_testkit::enrollment;
 use strongroom_transport::TlsKey;
 
-use super::{forge::clock, link::Link};
+use super::link::Link;
 
 /// Creates a signer's files, like `strongroom-signer setup`.
-pub(super) fn init(data: &Path, name: &str) -> identity::Enrolment {
+pub(super) fn init(data: &Path, name: &str) -> charter::Enrolment {
     let enrolment = Identity::create_under(data, name, &quick_key()).unwrap();
     Journal::create(&data.join("journal")).unwrap();
     LogCopy::create(&data.join("log.jsonl")).unwrap();
-    enrolment
+    enrollment(&enrolment)
 }
 
 /// Starts a signer in the test program.
@@ -56,7 +58,7 @@ pub(super) struct ConnectedSigner {
     number: usize,
     pub(super) data: PathBuf,
     pub(super) enrolment: charter::Enrolment,
-    pub(super) identity: Arc<Identity>,
+    identity: Arc<Identity>,
     host: Host,
 }
 
@@ -69,16 +71,7 @@ enum Host {
 impl ConnectedSigner {
     pub(super) fn init(root: &Path, number: usize) -> Self {
         let data = SignerProcess::folder(root, number).join("data");
-        let made = init(&data, &format!("signer-{number}"));
-        let link = made.link.unwrap();
-        let enrolment = charter::Enrolment {
-            id: SignerId(made.signer),
-            identity_key: made.identity_key.parse().unwrap(),
-            sealing_key: made.sealing_key.parse().unwrap(),
-            link: charter::Link::Connected { witness_key: link.witness_key.parse().unwrap() },
-            label: None,
-            running: None,
-        };
+        let enrolment = init(&data, &format!("signer-{number}"));
         let identity = Arc::new(Identity::open_under(&data, &quick_key()).unwrap().0);
         Self {
             root: root.to_owned(),
@@ -87,6 +80,17 @@ impl ConnectedSigner {
             enrolment,
             identity,
             host: Host::TestProgram(None),
+        }
+    }
+
+    /// Returns a function that signs this signer's report of its build, for any log and time.
+    pub(super) fn reporter(&self) -> impl Fn(LogId, Timestamp) -> ProgramReport + use<> {
+        let id = self.enrolment.id;
+        let identity = Arc::clone(&self.identity);
+        move |log, at| {
+            build_report(log, id, at, |text| {
+                Bytes(identity.sign_statement(text.as_bytes()).to_vec())
+            })
         }
     }
 

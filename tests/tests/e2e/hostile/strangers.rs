@@ -5,43 +5,41 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use strongroom_domain::Network;
 use strongroom_domain::protocol::Reply;
+use strongroom_domain_testkit::names::clock;
 
 use super::catalogue::{answers, silent};
-use super::forge::clock;
+use super::cluster::Cluster;
 use super::link::Link;
 use super::signers::server_identity;
-use super::world::World;
 
 const STATUS: &[u8] = br#"{"order":"status"}"#;
 
 #[test]
 fn only_the_configured_server_gets_an_answer() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
+    let mut cluster = Cluster::start(clock());
     let other = server_identity();
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    world.signers[0].move_to_process();
-    let answered = Link::open(world.signers[0].process(), None).exchange(STATUS);
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    cluster.signers[0].move_to_process();
+    let answered = Link::open(cluster.signers[0].process(), None).exchange(STATUS);
     silent("wire-nobodys-key", answered.is_err());
-    world.pays(&custody);
-    let answered = Link::open(world.signers[0].process(), Some(&other)).exchange(STATUS);
+    cluster.pays(&wallet);
+    let answered = Link::open(cluster.signers[0].process(), Some(&other)).exchange(STATUS);
     silent("wire-strangers-key", answered.is_err());
-    world.pays(&custody);
-    let mut plain = TcpStream::connect(("127.0.0.1", world.signers[0].process().port)).unwrap();
+    cluster.pays(&wallet);
+    let mut plain = TcpStream::connect(("127.0.0.1", cluster.signers[0].process().port)).unwrap();
     plain.write_all(STATUS).unwrap();
     let mut told = Vec::new();
     // Ends with a TLS alert or a closed connection.
     let _ = plain.read_to_end(&mut told);
     silent("wire-no-tls", !told.windows(5).any(|window| window == b"reply"));
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 #[test]
 fn invalid_orders_and_frames_are_refused() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    world.signers[0].move_to_process();
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    cluster.signers[0].move_to_process();
     let deep = "[".repeat(100_000);
     let bodies: [(&str, &str); 9] = [
         ("wire-nothing", ""),
@@ -54,28 +52,28 @@ fn invalid_orders_and_frames_are_refused() {
         ("wire-list", "[]"),
         ("wire-deep-nest", &deep),
     ];
-    let mut link = world.link(0);
+    let mut link = cluster.link(0);
     for (name, body) in bodies {
         let answer = link.exchange(body.as_bytes()).unwrap();
         answers(name, &serde_json::from_slice::<Reply>(&answer).unwrap());
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
     let long = format!(r#"{{"order":"{}"}}"#, "x\\n".repeat(1_000_000));
     let answer = link.exchange(long.as_bytes()).unwrap();
     assert!(answer.len() < 1000, "a refusal of {} bytes", answer.len());
     let not_text = link.exchange(&[0xff; 64]).unwrap();
     answers("wire-bytes-that-are-no-text", &serde_json::from_slice(&not_text).unwrap());
-    world.pays(&custody);
+    cluster.pays(&wallet);
     let frames = [("wire-frame-too-long", 16 * 1024 * 1024 + 1), ("wire-frame-of-4-gib", u32::MAX)];
     for (name, length) in frames {
-        let mut link = world.link(0);
+        let mut link = cluster.link(0);
         link.send(&[length.to_be_bytes().as_slice(), &[0; 8]].concat()).unwrap();
         silent(name, link.receive().is_err());
-        world.pays(&custody);
+        cluster.pays(&wallet);
     }
     // A frame of the maximum length without content.
     let blanks = vec![b' '; 16 * 1024 * 1024];
-    let answer = world.link(0).exchange(&blanks).unwrap();
+    let answer = cluster.link(0).exchange(&blanks).unwrap();
     answers("wire-longest-frame-of-blanks", &serde_json::from_slice(&answer).unwrap());
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }

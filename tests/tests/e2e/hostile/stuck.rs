@@ -14,24 +14,29 @@ use strongroom_domain::wallet::{Coin, OutPoint};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, Network, Spends, Stream,
 };
+use strongroom_domain_testkit::{TestLedger, names::clock};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{
+        AMOUNT, CHANGE, COIN, DEPOSIT, FEE, FEE_CAP, GAS_PRICE, TransferRequest, gas, point,
+        strange_address,
+    },
+};
 
 use super::catalogue::answers;
-use super::forge::{Forge, clock, point, strange_address};
+use super::cluster::{Cluster, HSM, OFFLINE};
+use super::forgery::Forgery as _;
 use super::lives::confirmation;
 use super::offline::with_hsm;
-use super::transactions::{
-    AMOUNT, CHANGE, COIN, Custody, DEPOSIT, FEE, FEE_CAP, GAS_PRICE, RawTransaction,
-    TransferRequest, add_output, altered, gas, strange_script,
-};
-use super::world::{HSM, OFFLINE, World};
+use super::transactions::{RawTransaction, add_output, altered, strange_script};
 
 /// Makes the bytes of a false replacement or child, and the fee that the log states.
-type Bent = fn(&Custody, &TransferRequest, &Coin) -> (Bytes, u128);
+type Bent = fn(&TestWallet, &TransferRequest, &Coin) -> (Bytes, u128);
 
 /// The replacement's fee.
 const MORE: u128 = 2 * FEE;
 
-fn child_of(c: &Custody, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
+fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
     let chain = utxo::Chain::of(c.network).unwrap();
     let parent = utxo::UnsignedTx::parse(chain, parent.as_slice()).unwrap();
     let owns =
@@ -44,12 +49,12 @@ fn child_of(c: &Custody, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
     made.unwrap().to_bytes()
 }
 
-fn honest_parent(c: &Custody, request: &TransferRequest, coin: &Coin) -> Bytes {
+fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Coin) -> Bytes {
     c.psbt(&request.intent, coin, FEE)
 }
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
-pub(super) fn cancellation(c: &Custody, coin: &Coin) -> (Bytes, u128) {
+pub(super) fn cancellation(c: &TestWallet, coin: &Coin) -> (Bytes, u128) {
     let chain = utxo::Chain::of(c.network).unwrap();
     let cap = Amount::new(FEE_CAP);
     let replaced = Some(Amount::new(MORE));
@@ -122,30 +127,31 @@ fn children() -> Vec<(&'static str, Bent)> {
 }
 
 /// An honest attempt that is signed.
-fn first_of(world: &mut World, c: &Custody) -> (TransferRequest, Coin) {
-    let coin = c.fund(&mut world.forge);
-    let request = c.ask_and_approve(&mut world.forge);
-    c.authorise_honestly(&mut world.forge, &request, &coin);
-    world.sign(c, request.intent.transfer);
+fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Coin) {
+    let coin = c.fund(&mut cluster.ledger);
+    let request = c.ask_and_approve(&mut cluster.ledger);
+    c.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    cluster.sign(c, request.intent.transfer);
     (request, coin)
 }
 
 /// Cancels the payment of this UTXO: all signers sign, and the log says that the cancellation is
 /// final. Returns the UTXO that came back.
 pub(super) fn cancelled(
-    world: &mut World,
-    c: &Custody,
+    cluster: &mut Cluster,
+    c: &TestWallet,
     request: &TransferRequest,
     coin: &Coin,
 ) -> Coin {
     let transfer = request.intent.transfer;
-    let attempts = |world: &World| world.forge.state.transfers[&transfer].attempts().cloned();
-    let attempt = attempts(world).unwrap().current.attempt + 1;
+    let attempts =
+        |cluster: &Cluster| cluster.ledger.state.transfers[&transfer].attempts().cloned();
+    let attempt = attempts(cluster).unwrap().current.attempt + 1;
     let (unsigned, fee) = cancellation(c, coin);
     let returns = ReturnPurpose::Cancellation;
-    give_back(&mut world.forge, request, returns, c.numbered_attempt(attempt, unsigned, fee));
-    world.sign(c, transfer);
-    let transaction = attempts(world).unwrap().signed.unwrap().transaction;
+    give_back(&mut cluster.ledger, request, returns, c.numbered_attempt(attempt, unsigned, fee));
+    cluster.sign(c, transfer);
+    let transaction = attempts(cluster).unwrap().signed.unwrap().transaction;
     let amount = Amount::new(coin.amount.units() - fee);
     let outpoint = OutPoint { txid: transaction.as_str().into(), vout: 0 };
     let back = Coin::new(outpoint, amount, CHANGE);
@@ -153,72 +159,70 @@ pub(super) fn cancelled(
     let fee = Amount::new(fee);
     let abandoned = Abandoned { attempt, transaction, block, fee };
     let change = vec![back.clone()];
-    world.forge.run(Command::AbandonTransfer { transfer, abandoned, change });
+    cluster.ledger.run(Command::AbandonTransfer { transfer, abandoned, change });
     back
 }
 
 fn replace(
-    forge: &mut Forge,
-    c: &Custody,
+    ledger: &mut TestLedger,
+    c: &TestWallet,
     request: &TransferRequest,
     coin: &Coin,
     attempt: AttemptAuthorised,
 ) {
-    c.authorise(forge, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
+    c.authorise(ledger, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
 }
 
 fn give_back(
-    forge: &mut Forge,
+    ledger: &mut TestLedger,
     request: &TransferRequest,
     returns: ReturnPurpose,
     attempt: AttemptAuthorised,
 ) {
     let returned = ReturnAuthorised { returns, attempt };
-    forge.run(Command::AuthoriseReturn { transfer: request.intent.transfer, returned });
+    ledger.run(Command::AuthoriseReturn { transfer: request.intent.transfer, returned });
 }
 
 #[test]
 fn signers_refuse_altered_utxo_replacements() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (name, bent) in replacements() {
-        let (request, coin) = first_of(&mut world, &c);
+        let (request, coin) = first_of(&mut cluster, &c);
         let (unsigned, fee) = bent(&c, &request, &coin);
-        replace(&mut world.forge, &c, &request, &coin, c.numbered_attempt(2, unsigned, fee));
-        let reply = world.reader(0).commit(request.intent.transfer, 2);
+        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(2, unsigned, fee));
+        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &reply);
         let honest = c.psbt(&request.intent, &coin, FEE_CAP);
-        replace(&mut world.forge, &c, &request, &coin, c.numbered_attempt(3, honest, FEE_CAP));
-        let reply = world.reader(0).commit(request.intent.transfer, 3);
+        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(3, honest, FEE_CAP));
+        let reply = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
-        world.pays(&c);
+        cluster.pays(&c);
     }
 }
 
 #[test]
 fn signers_refuse_children_that_pay_somebody() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = world.custody(Network::LITECOIN_REGTEST);
+    let mut cluster = Cluster::start(clock());
+    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let returns = ReturnPurpose::Child { parent: 1 };
     for (name, bent) in children() {
-        let (request, coin) = first_of(&mut world, &c);
+        let (request, coin) = first_of(&mut cluster, &c);
         let (unsigned, fee) = bent(&c, &request, &coin);
-        give_back(&mut world.forge, &request, returns, c.numbered_attempt(2, unsigned, fee));
-        let reply = world.reader(0).commit(request.intent.transfer, 2);
+        give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
+        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &reply);
         let honest = child_of(&c, &honest_parent(&c, &request, &coin), CHANGE, FEE);
-        give_back(&mut world.forge, &request, returns, c.numbered_attempt(3, honest, FEE));
-        let reply = world.reader(0).commit(request.intent.transfer, 3);
+        give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
+        let reply = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
         // If its parent is replaced, the child is too.
-        world.sign(&c, request.intent.transfer);
+        cluster.sign(&c, request.intent.transfer);
         let later = c.psbt(&request.intent, &coin, MORE);
-        replace(&mut world.forge, &c, &request, &coin, c.numbered_attempt(4, later, MORE));
-        let reply = world.reader(0).commit(request.intent.transfer, 4);
+        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(4, later, MORE));
+        let reply = cluster.reader(0).commit(request.intent.transfer, 4);
         assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
-        world.pays(&c);
+        cluster.pays(&c);
     }
     // The children above need change to spend, at the wallet's first address for change.
     assert_eq!(c.address(CHANGE), c.address(AddressPath { branch: Branch::Change, index: 0 }));
@@ -262,23 +266,22 @@ fn an_offline_signer_refuses_false_account_cancellations() {
 }
 
 /// A wallet on an account network, whose key is in this signer's HSM.
-fn account_of(world: &mut World, signer: usize) -> Custody {
+fn account_of(cluster: &mut Cluster, signer: usize) -> TestWallet {
     let network = Network::ETHEREUM_DEV;
     let protocol = Protocol::Pkcs11Secp256k1;
-    world.custody_of(network, protocol, &[signer], &[signer])
+    cluster.create_wallet_with(network, protocol, &[signer], &[signer])
 }
 
 fn account_replacements_are_read_by(signer: usize) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = account_of(&mut world, signer);
+    let mut cluster = Cluster::start(clock());
+    let c = account_of(&mut cluster, signer);
     for (name, twist) in on_accounts() {
-        let request = c.ask_and_approve(&mut world.forge);
-        let nonce = c.next_nonce(&world.forge);
+        let request = c.ask_and_approve(&mut cluster.ledger);
+        let nonce = c.next_nonce(&cluster.ledger);
         let spends = || Spends::AccountNonce(nonce);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorise(&mut world.forge, &request, first, spends());
-        world.sign(&c, request.intent.transfer);
+        c.authorise(&mut cluster.ledger, &request, first, spends());
+        cluster.sign(&c, request.intent.transfer);
         let fee = 21_000 * GAS_PRICE * 2;
         for (number, twist) in [(2, Some(twist)), (3, None)] {
             let mut raw = RawTransaction::of(&c, &request.intent, nonce);
@@ -288,21 +291,20 @@ fn account_replacements_are_read_by(signer: usize) {
             }
             let mut attempt = c.attempt(raw.bytes(), fee);
             attempt.attempt = number;
-            c.authorise(&mut world.forge, &request, attempt, spends());
-            let reply = world.reader(signer).sign_alone(request.intent.transfer, number);
+            c.authorise(&mut cluster.ledger, &request, attempt, spends());
+            let reply = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
                 Some(_) => answers(name, &reply),
                 None => assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}"),
             }
         }
-        world.pays(&c);
+        cluster.pays(&c);
     }
 }
 
 fn cancellations_are_read_by(signer: usize) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = account_of(&mut world, signer);
+    let mut cluster = Cluster::start(clock());
+    let c = account_of(&mut cluster, signer);
     let cases: [(&str, Twist); 6] = [
         ("cancel-that-pays", |raw| raw.value = 1),
         ("cancel-to-stranger", |raw| raw.to = vec![7; 20]),
@@ -314,14 +316,14 @@ fn cancellations_are_read_by(signer: usize) {
     for (name, twist) in cases {
         // The log has no signed payment, so the cancellation needs no quorum. A second transfer has the
         // next account nonce, and can't confirm before the first one's is used.
-        let request = c.ask_and_approve(&mut world.forge);
-        let nonce = c.next_nonce(&world.forge);
+        let request = c.ask_and_approve(&mut cluster.ledger);
+        let nonce = c.next_nonce(&cluster.ledger);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorise(&mut world.forge, &request, first, Spends::AccountNonce(nonce));
-        let other = c.ask_and_approve(&mut world.forge);
-        let next = c.next_nonce(&world.forge);
+        c.authorise(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
+        let other = c.ask_and_approve(&mut cluster.ledger);
+        let next = c.next_nonce(&cluster.ledger);
         let second = c.attempt(c.payment(&other.intent, next), 21_000 * GAS_PRICE);
-        c.authorise(&mut world.forge, &other, second, Spends::AccountNonce(next));
+        c.authorise(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
         let chain = ethereum::Chain::of(c.network).unwrap();
         let gas = gas(2 * GAS_PRICE);
         let own = c.address(DEPOSIT);
@@ -334,89 +336,86 @@ fn cancellations_are_read_by(signer: usize) {
         let fee = 21_000 * GAS_PRICE * 2;
         let transfer = request.intent.transfer;
         give_back(
-            &mut world.forge,
+            &mut cluster.ledger,
             &request,
             ReturnPurpose::Cancellation,
             c.numbered_attempt(2, raw.bytes(), fee),
         );
-        let reply = world.reader(signer).sign_alone(transfer, 2);
+        let reply = cluster.reader(signer).sign_alone(transfer, 2);
         answers(name, &reply);
         give_back(
-            &mut world.forge,
+            &mut cluster.ledger,
             &request,
             ReturnPurpose::Cancellation,
             c.numbered_attempt(3, honest, fee),
         );
-        let reply = world.reader(signer).sign_alone(transfer, 3);
+        let reply = cluster.reader(signer).sign_alone(transfer, 3);
         assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}");
         // The second transfer is still signed.
-        let reply = world.reader(signer).sign_alone(other.intent.transfer, 1);
+        let reply = cluster.reader(signer).sign_alone(other.intent.transfer, 1);
         assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}");
-        world.pays(&c);
+        cluster.pays(&c);
     }
 }
 
 #[test]
 fn signers_refuse_to_cancel_a_signed_payment_without_a_quorum() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = world.custody(Network::LITECOIN_REGTEST);
-    let (request, coin) = first_of(&mut world, &c);
+    let mut cluster = Cluster::start(clock());
+    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let (request, coin) = first_of(&mut cluster, &c);
     let (unsigned, fee) = cancellation(&c, &coin);
     let attempt = AttemptAuthorised { attempt: 2, ..c.attempt(unsigned, fee) };
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    let before = world.forge.head().position;
-    let mut lie = world.forge.clone();
+    let before = cluster.ledger.head().position;
+    let mut lie = cluster.ledger.clone();
     let transfer = request.intent.transfer;
     let event = TransferEvent::from(returned.clone());
     let command = Command::AuthoriseReturn { transfer, returned };
-    lie.force(command, Stream::Transfer(transfer), event);
+    lie.force_event(command, Stream::Transfer(transfer), event);
     // No valid log has such an entry, so signers stop.
-    world.lied_to("cancel-without-quorum", lie.after(before));
-    world.pays(&c);
+    cluster.lied_to("cancel-without-quorum", &lie.after(before));
+    cluster.pays(&c);
 }
 
 /// Otherwise the invented UTXO would count among the reserves.
 #[test]
 fn signers_stop_at_change_that_no_transaction_returned() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let c = world.custody(Network::LITECOIN_REGTEST);
-    let (request, _) = first_of(&mut world, &c);
-    let before = world.forge.head().position;
-    let mut lie = world.forge.clone();
+    let mut cluster = Cluster::start(clock());
+    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let (request, _) = first_of(&mut cluster, &c);
+    let before = cluster.ledger.head().position;
+    let mut lie = cluster.ledger.clone();
     let mut command = confirmation(&lie, request.intent.transfer, "0".repeat(64));
     let Command::ConfirmTransfer { confirmed, change, .. } = &mut command else { panic!() };
     // The payment has two outputs.
     let outpoint = OutPoint { txid: confirmed.transaction.as_str().into(), vout: 2 };
     change.push(Coin::new(outpoint, Amount::new(COIN), CHANGE));
     lie.run(command);
-    world.lied_to("power-change-that-no-transaction-returned", lie.after(before));
-    world.pays(&c);
+    cluster.lied_to("power-change-that-no-transaction-returned", &lie.after(before));
+    cluster.pays(&c);
 }
 
 /// Signers learn only from the server that a cancellation is final. It may hide that the payment
 /// was, and request it again.
 #[test]
 fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let [c, other] = [(); 2].map(|()| world.custody(Network::LITECOIN_REGTEST));
-    let coin = c.fund(&mut world.forge);
-    let request = c.ask_and_approve(&mut world.forge);
-    c.authorise_honestly(&mut world.forge, &request, &coin);
-    let back = cancelled(&mut world, &c, &request, &coin);
-    let coin = c.fund(&mut world.forge);
-    let request = c.ask_and_approve(&mut world.forge);
+    let mut cluster = Cluster::start(clock());
+    let [c, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let coin = c.fund(&mut cluster.ledger);
+    let request = c.ask_and_approve(&mut cluster.ledger);
+    c.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    let back = cancelled(&mut cluster, &c, &request, &coin);
+    let coin = c.fund(&mut cluster.ledger);
+    let request = c.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let (attempt, spends) = c.honest_attempt(&world.forge, &request, &coin);
+    let (attempt, spends) = c.honest_attempt(&cluster.ledger, &request, &coin);
     let event = TransferEvent::from(attempt.clone());
-    let before = world.forge.head().position;
-    let mut lie = world.forge.clone();
+    let before = cluster.ledger.head().position;
+    let mut lie = cluster.ledger.clone();
     let command = Command::AuthoriseAttempt { transfer, attempt, spends };
-    lie.force(command, Stream::Transfer(transfer), event);
-    world.lied_to("cancel-and-pay-again-from-another-coin", lie.after(before));
-    c.authorise_honestly(&mut world.forge, &request, &back);
-    world.sign(&c, transfer);
-    world.pays(&other);
+    lie.force_event(command, Stream::Transfer(transfer), event);
+    cluster.lied_to("cancel-and-pay-again-from-another-coin", &lie.after(before));
+    c.authorise_honestly(&mut cluster.ledger, &request, &back);
+    cluster.sign(&c, transfer);
+    cluster.pays(&other);
 }

@@ -13,45 +13,50 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, Event, Intent, Network, ProposalId, Spends,
     Stream, TransferId,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::placeholder_proof,
+    names::{MAKER, clock},
+};
+use strongroom_signer_testkit::{
+    LedgerExt as _, TestWallet,
+    wallet::{CHANGE, COIN, FEE, FEE_CAP, TransferRequest, strange_address},
+};
 use uuid::Uuid;
 
 use super::catalogue::answers;
-use super::forge::{Forge, clock, strange_address};
-use super::founding;
+use super::cluster::Cluster;
+use super::forgery::Forgery as _;
 use super::governed::propose;
 use super::lives::{confirm, confirmation};
 use super::proofs::unproven;
 use super::rounds::SIGNERS;
-use super::transactions::{CHANGE, COIN, Custody, FEE, FEE_CAP, TransferRequest};
-use super::world::World;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// The fee cap of an honest sweep of one UTXO: less than a 21st of its value, because a sweep must
 /// deliver at least 20 times what it may cost.
 const SWEEP_CAP: u128 = 40_000;
 
-struct Stage {
-    world: World,
-    /// The wallet that is given up.
-    old: Custody,
+struct Wallets {
+    /// The wallet whose key is rotated.
+    old: TestWallet,
     /// Its successor.
-    new: Custody,
+    new: TestWallet,
     /// Pays after each case.
-    other: Custody,
-    _root: tempfile::TempDir,
+    other: TestWallet,
 }
 
-fn stage() -> Stage {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let [old, new, other] = [(); 3].map(|()| world.custody(NETWORK));
-    Stage { world, old, new, other, _root: root }
+fn start() -> (Cluster, Wallets) {
+    let mut cluster = Cluster::start(clock());
+    let [old, new, other] = [(); 3].map(|()| cluster.create_wallet(NETWORK));
+    cluster.payer = Some(other.clone());
+    (cluster, Wallets { old, new, other })
 }
 
-pub(super) fn rotation(old: &Custody, new: &Custody) -> Rotation {
+pub(super) fn rotation(old: &TestWallet, new: &TestWallet) -> Rotation {
     Rotation {
-        wallet: old.wallet,
-        successor: new.wallet,
+        wallet: old.id,
+        successor: new.id,
         fees_from: old.account,
         fee_cap: Amount::new(FEE_CAP),
         fee_total: Amount::new(10 * FEE_CAP),
@@ -59,44 +64,33 @@ pub(super) fn rotation(old: &Custody, new: &Custody) -> Rotation {
 }
 
 /// Proposes and approves the rotation of a wallet.
-pub(super) fn rotate(forge: &mut Forge, rotation: Rotation) -> ProposalId {
+pub(super) fn rotate(ledger: &mut TestLedger, rotation: Rotation) -> ProposalId {
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = forge.people.maker;
-    let expires_at = forge.time.plus_seconds(3600);
+    let expires_at = ledger.now.plus_seconds(3600);
     let subject = Subject::Rotate(rotation);
-    forge.run(Command::Propose { proposal, subject, maker, expires_at });
-    forge.agree(proposal);
+    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.reach_quorum(proposal);
     proposal
 }
 
 /// An honest sweep of one UTXO.
-pub(super) fn sweep(forge: &Forge, old: &Custody, new: &Custody, coin: &Coin) -> MoveRequested {
-    let rotation = forge.state.wallets[&old.wallet].holding().unwrap().rotation.clone();
+pub(super) fn sweep(
+    ledger: &TestLedger,
+    old: &TestWallet,
+    new: &TestWallet,
+    coin: &Coin,
+) -> MoveRequested {
+    let rotation = ledger.state.wallets[&old.id].holding().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
-    let intent = Intent {
-        transfer: TransferId(Uuid::now_v7()),
-        account: old.account,
-        wallet: old.wallet,
-        network: NETWORK,
-        asset: NETWORK.native_asset(),
-        amount: coin.amount,
-        includes_fee: true,
-        destination: new.address(CHANGE),
-        request: None,
-        call: None,
-        to_contract: false,
-        reference: None,
-        fees_from: old.account,
-        fee_cap: Amount::new(SWEEP_CAP),
-    };
+    let fee_cap = Amount::new(SWEEP_CAP);
+    let intent = Intent { amount: coin.amount, fee_cap, ..sweep_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
-    let internal =
-        Move { from, to: new.wallet, rotation: Some(proposal), utxos: coins, allows: None };
+    let internal = Move { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 
-pub(super) fn bytes(old: &Custody, coin: &Coin, to: &Address) -> Bytes {
+pub(super) fn bytes(old: &TestWallet, coin: &Coin, to: &Address) -> Bytes {
     let chain = utxo::Chain::of(NETWORK).unwrap();
     let plan = Plan { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
     let intent = Intent { amount: coin.amount, ..sweep_intent(old, to) };
@@ -106,161 +100,154 @@ pub(super) fn bytes(old: &Custody, coin: &Coin, to: &Address) -> Bytes {
 
 /// Requests and authorises a sweep of a new UTXO.
 fn authorised(
-    stage: &mut Stage,
+    cluster: &mut Cluster,
+    wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
-    made: impl FnOnce(&Custody, &Coin, &Address) -> (Bytes, u128),
+    made: impl FnOnce(&TestWallet, &Coin, &Address) -> (Bytes, u128),
 ) -> TransferId {
-    let Stage { world, old, new, .. } = stage;
-    let coin = old.fund(&mut world.forge);
-    let mut requested = sweep(&world.forge, old, new, &coin);
+    let Wallets { old, new, .. } = wallets;
+    let coin = old.fund(&mut cluster.ledger);
+    let mut requested = sweep(&cluster.ledger, old, new, &coin);
     change(&mut requested);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
-    world.forge.run(Command::RequestMove(requested));
+    cluster.ledger.run(Command::RequestMove(requested));
     let (unsigned, fee) = made(old, &coin, &to);
     let attempt = old.attempt(unsigned, fee);
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-    world.forge.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
     transfer
 }
 
 /// The first signer's reply to a sweep of a new UTXO.
 fn attempted(
-    stage: &mut Stage,
+    cluster: &mut Cluster,
+    wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
-    made: impl FnOnce(&Custody, &Coin, &Address) -> (Bytes, u128),
+    made: impl FnOnce(&TestWallet, &Coin, &Address) -> (Bytes, u128),
 ) -> Reply {
-    let transfer = authorised(stage, change, made);
-    stage.world.reader(0).commit(transfer, 1)
+    let transfer = authorised(cluster, wallets, change, made);
+    cluster.reader(0).commit(transfer, 1)
 }
 
-/// Writes a false entry. The signer must stop and name the rule.
-#[track_caller]
-fn stops(stage: &mut Stage, name: &str, lie: impl FnOnce(&mut Forge, &Stage)) {
-    let mut forge = stage.world.forge.clone();
-    let before = forge.head().position;
-    lie(&mut forge, stage);
-    stage.world.lied_to(name, forge.after(before));
-    stage.world.pays(&stage.other);
-}
-
-type Change = fn(&mut MoveRequested, &Stage);
+type Change = fn(&mut MoveRequested, &Wallets);
 
 /// An honest sweep of another UTXO.
-fn another(forge: &mut Forge, stage: &Stage) -> MoveRequested {
-    let coin = stage.old.fund(forge);
-    sweep(forge, &stage.old, &stage.new, &coin)
+fn another(ledger: &mut TestLedger, wallets: &Wallets) -> MoveRequested {
+    let coin = wallets.old.fund(ledger);
+    sweep(ledger, &wallets.old, &wallets.new, &coin)
 }
 
 /// Makes an honest sweep of a new UTXO, until it is signed.
-fn signed(stage: &mut Stage) -> TransferId {
-    let transfer = authorised(stage, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
-    stage.world.sign(&stage.old, transfer);
+fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
+    let transfer =
+        authorised(cluster, wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+    cluster.sign(&wallets.old, transfer);
     transfer
 }
 
 /// Makes an honest sweep of a new UTXO, from the request to the end.
-fn finished(stage: &mut Stage) {
-    let transfer = signed(stage);
-    confirm(&mut stage.world.forge, transfer);
+fn finished(cluster: &mut Cluster, wallets: &Wallets) {
+    let transfer = signed(cluster, wallets);
+    confirm(&mut cluster.ledger, transfer);
 }
 
 #[test]
 fn signers_stop_at_a_sweep_that_breaks_the_rules() {
-    let mut stage = stage();
-    let coin = stage.old.fund(&mut stage.world.forge);
-    stops(&mut stage, "sweep-without-a-rotation", |forge, stage| {
-        let requested = sweep(forge, &stage.old, &stage.new, &coin);
-        forge.force_move(requested);
+    let (mut cluster, wallets) = start();
+    let coin = wallets.old.fund(&mut cluster.ledger);
+    cluster.rejects("sweep-without-a-rotation", |ledger| {
+        let requested = sweep(ledger, &wallets.old, &wallets.new, &coin);
+        ledger.force_move(requested);
     });
-    stops(&mut stage, "rotation-without-a-quorum", |forge, stage| {
-        let rotation = rotation(&stage.old, &stage.new);
-        let (proposal, command) = propose(forge, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, maker: forge.people.maker };
+    cluster.rejects("rotation-without-a-quorum", |ledger| {
+        let rotation = rotation(&wallets.old, &wallets.new);
+        let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
+        let approved = RotationApproved { rotation, proposal, maker: MAKER };
         let event = WalletEvent::from(approved);
-        forge.run_and_add(command, Stream::Wallet(stage.old.wallet), event);
+        ledger.run_and_add(command, Stream::Wallet(wallets.old.id), event);
     });
-    rotate(&mut stage.world.forge, rotation(&stage.old, &stage.new));
+    rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let cases: [(&str, Change); 7] = [
         ("sweep-to-a-foreign-address", |sweep, _| {
             sweep.intent.destination = strange_address(NETWORK);
         }),
-        ("sweep-to-another-wallet", |sweep, stage| {
-            sweep.intent.destination = stage.other.address(CHANGE);
+        ("sweep-to-another-wallet", |sweep, wallets| {
+            sweep.intent.destination = wallets.other.address(CHANGE);
         }),
-        ("sweep-for-another-successor", |sweep, stage| {
-            sweep.internal.to = stage.other.wallet;
-            sweep.intent.destination = stage.other.address(CHANGE);
+        ("sweep-for-another-successor", |sweep, wallets| {
+            sweep.internal.to = wallets.other.id;
+            sweep.intent.destination = wallets.other.address(CHANGE);
         }),
         ("sweep-above-the-cap", |sweep, _| sweep.intent.fee_cap = Amount::new(FEE_CAP + 1)),
         ("sweep-that-costs-more-than-a-twentieth", |sweep, _| {
             sweep.intent.fee_cap = Amount::new(FEE_CAP);
         }),
-        ("sweep-at-a-clients-cost", |sweep, stage| sweep.intent.account = stage.other.account),
+        ("sweep-at-a-clients-cost", |sweep, wallets| sweep.intent.account = wallets.other.account),
         ("sweep-of-more-than-there-is", |sweep, _| {
             sweep.intent.amount = Amount::new(sweep.intent.amount.units() + 1);
         }),
     ];
     for (name, change) in cases {
-        stops(&mut stage, name, |forge, stage| {
-            let mut requested = sweep(forge, &stage.old, &stage.new, &coin);
-            change(&mut requested, stage);
-            forge.force_move(requested);
+        cluster.rejects(name, |ledger| {
+            let mut requested = sweep(ledger, &wallets.old, &wallets.new, &coin);
+            change(&mut requested, &wallets);
+            ledger.force_move(requested);
         });
     }
     let with_low_total =
-        Rotation { fee_total: Amount::new(FEE_CAP), ..rotation(&stage.old, &stage.new) };
-    stops(&mut stage, "sweep-above-the-total", |forge, stage| {
-        rotate(forge, with_low_total);
+        Rotation { fee_total: Amount::new(FEE_CAP), ..rotation(&wallets.old, &wallets.new) };
+    cluster.rejects("sweep-above-the-total", |ledger| {
+        rotate(ledger, with_low_total);
         for _ in 0..FEE_CAP / SWEEP_CAP {
-            let requested = another(forge, stage);
-            forge.run(Command::RequestMove(requested));
+            let requested = another(ledger, &wallets);
+            ledger.run(Command::RequestMove(requested));
         }
-        let requested = another(forge, stage);
-        forge.force_move(requested);
+        let requested = another(ledger, &wallets);
+        ledger.force_move(requested);
     });
-    rotate(&mut stage.world.forge, with_low_total);
+    rotate(&mut cluster.ledger, with_low_total);
     // A finished sweep counts with its fee, and a new one with its fee cap. After these, too little is
     // left for another cap.
     for _ in 0..=(FEE_CAP - SWEEP_CAP) / FEE {
-        finished(&mut stage);
+        finished(&mut cluster, &wallets);
     }
-    stops(&mut stage, "sweep-of-dust-without-end", |forge, stage| {
-        let requested = another(forge, stage);
-        forge.force_move(requested);
+    cluster.rejects("sweep-of-dust-without-end", |ledger| {
+        let requested = another(ledger, &wallets);
+        ledger.force_move(requested);
     });
-    stops(&mut stage, "rotation-to-another-successor-afterwards", |forge, stage| {
-        let rotation = rotation(&stage.old, &stage.other);
-        let (proposal, command) = propose(forge, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, maker: forge.people.maker };
-        forge.force(command, Stream::Wallet(stage.old.wallet), WalletEvent::from(approved));
+    cluster.rejects("rotation-to-another-successor-afterwards", |ledger| {
+        let rotation = rotation(&wallets.old, &wallets.other);
+        let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
+        let approved = RotationApproved { rotation, proposal, maker: MAKER };
+        ledger.force_event(command, Stream::Wallet(wallets.old.id), WalletEvent::from(approved));
     });
 }
 
 #[test]
 fn signers_stop_at_a_sweep_that_counts_twice() {
-    let mut stage = stage();
-    rotate(&mut stage.world.forge, rotation(&stage.old, &stage.new));
-    let transfer = signed(&mut stage);
-    stops(&mut stage, "sweep-that-counts-twice", |forge, stage| {
-        let command = confirmation(forge, transfer, "0".repeat(64));
-        let added = WalletEvent::from(arriving(forge, command.clone()));
-        forge.run_and_add(command, Stream::Wallet(stage.old.wallet), added);
+    let (mut cluster, wallets) = start();
+    rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
+    let transfer = signed(&mut cluster, &wallets);
+    cluster.rejects("sweep-that-counts-twice", |ledger| {
+        let command = confirmation(ledger, transfer, "0".repeat(64));
+        let added = WalletEvent::from(arriving(ledger, command.clone()));
+        ledger.run_and_add(command, Stream::Wallet(wallets.old.id), added);
     });
-    stops(&mut stage, "sweep-that-has-change", |forge, stage| {
-        let mut command = confirmation(forge, transfer, "0".repeat(64));
-        let added = arriving(forge, command.clone());
-        let mut events = forge.decide(command.clone());
+    cluster.rejects("sweep-that-has-change", |ledger| {
+        let mut command = confirmation(ledger, transfer, "0".repeat(64));
+        let added = arriving(ledger, command.clone());
+        let mut events = ledger.decide(command.clone());
         let Command::ConfirmTransfer { change, .. } = &mut command else { panic!() };
         change.push(added.utxo.clone());
-        events.push((Stream::Wallet(stage.old.wallet), WalletEvent::from(added).into()));
-        forge.write(command, events);
+        events.push((Stream::Wallet(wallets.old.id), WalletEvent::from(added).into()));
+        ledger.force(command, events);
     });
 }
 
 /// The UTXO that the successor gets from this sweep.
-fn arriving(forge: &Forge, confirmation: Command) -> UtxoAdded {
-    let added = forge.decide(confirmation).into_iter().find_map(|(_, event)| match event {
+fn arriving(ledger: &TestLedger, confirmation: Command) -> UtxoAdded {
+    let added = ledger.decide(confirmation).into_iter().find_map(|(_, event)| match event {
         Event::Wallet(WalletEvent::UtxoAdded(added)) => Some(added),
         _ => None,
     });
@@ -269,14 +256,16 @@ fn arriving(forge: &Forge, confirmation: Command) -> UtxoAdded {
 
 #[test]
 fn signers_refuse_sweeps_that_differ_from_the_rotation() {
-    let mut stage = stage();
-    rotate(&mut stage.world.forge, rotation(&stage.old, &stage.new));
+    let (mut cluster, wallets) = start();
+    rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let strange = strange_address(NETWORK);
-    let reply = attempted(&mut stage, |_| {}, |old, coin, _| (bytes(old, coin, &strange), FEE));
+    let reply =
+        attempted(&mut cluster, &wallets, |_| {}, |old, coin, _| (bytes(old, coin, &strange), FEE));
     answers("sweep-whose-bytes-pay-a-stranger", &reply);
-    stage.world.pays(&stage.other);
+    cluster.pays(&wallets.other);
     let reply = attempted(
-        &mut stage,
+        &mut cluster,
+        &wallets,
         |_| {},
         |old, coin, to| {
             let amount = Amount::new(coin.amount.units() / 2);
@@ -285,68 +274,55 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
         },
     );
     answers("sweep-that-leaves-half-behind", &reply);
-    stage.world.pays(&stage.other);
-    let reply = attempted(&mut stage, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE / 2));
+    cluster.pays(&wallets.other);
+    let reply =
+        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE / 2));
     answers("sweep-whose-log-states-another-fee", &reply);
-    stage.world.pays(&stage.other);
-    let reply = attempted(&mut stage, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+    cluster.pays(&wallets.other);
+    let reply =
+        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
     assert!(matches!(reply, Reply::Stepped { .. }), "an honest sweep: {reply:?}");
 }
 
 #[test]
 fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
-    let mut stage = stage();
-    let key = unproven(&mut stage.world, Protocol::FrostSecp256k1Tr);
-    stage.world.forge.run(founding::prove(key));
-    stage.new = stage.world.wallet_of(key, NETWORK, &SIGNERS);
-    rotate(&mut stage.world.forge, rotation(&stage.old, &stage.new));
-    let reply = attempted(&mut stage, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+    let (mut cluster, mut wallets) = start();
+    let key = unproven(&mut cluster, Protocol::FrostSecp256k1Tr);
+    cluster.ledger.run(placeholder_proof(key));
+    wallets.new = cluster.wallet_for_key(key, NETWORK, &SIGNERS);
+    rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
+    let reply =
+        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
     answers("sweep-to-a-key-whose-proof-is-false", &reply);
-    stage.world.pays(&stage.other);
+    cluster.pays(&wallets.other);
 }
 
 #[test]
 fn remaining_funds_can_be_paid_to_the_successor() {
-    let mut stage = stage();
+    let (mut cluster, wallets) = start();
     // A sweep may cost as much as the UTXOs are worth, so they are too small for one.
     let fee_cap = Amount::new(COIN);
     let fee_total = Amount::new(COIN);
-    let rotation = Rotation { fee_cap, fee_total, ..rotation(&stage.old, &stage.new) };
-    rotate(&mut stage.world.forge, rotation);
-    let Stage { world, old, new, .. } = &mut stage;
-    let forge = &mut world.forge;
+    let rotation = Rotation { fee_cap, fee_total, ..rotation(&wallets.old, &wallets.new) };
+    rotate(&mut cluster.ledger, rotation);
+    let Wallets { old, new, .. } = &wallets;
+    let ledger = &mut cluster.ledger;
     let path = AddressPath::deposit(1);
     let destination = new.address(path);
     let derived = AddressDerived { address: destination.clone(), path, account: Some(old.account) };
-    forge.run(Command::DeriveAddress { wallet: new.wallet, derived });
-    let coin = old.fund(forge);
-    let intent = Intent { destination, ..old.intent(forge) };
+    ledger.run(Command::DeriveAddress { wallet: new.id, derived });
+    let coin = old.fund(ledger);
+    let intent = Intent { destination, ..old.intent() };
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = forge.people.maker;
-    let expires_at = forge.time.plus_seconds(3600);
+    let expires_at = ledger.now.plus_seconds(3600);
     let request = TransferRequest { intent: intent.clone(), proposal };
-    forge.run(Command::RequestTransfer { intent, proposal, maker, expires_at });
-    forge.agree(proposal);
-    old.authorise_honestly(forge, &request, &coin);
-    let reply = world.reader(0).commit(request.intent.transfer, 1);
+    ledger.run(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at });
+    ledger.reach_quorum(proposal);
+    old.authorise_honestly(ledger, &request, &coin);
+    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     assert!(matches!(reply, Reply::Stepped { .. }), "an honest payment: {reply:?}");
 }
 
-fn sweep_intent(old: &Custody, to: &Address) -> Intent {
-    Intent {
-        transfer: TransferId(Uuid::now_v7()),
-        account: old.account,
-        wallet: old.wallet,
-        network: NETWORK,
-        asset: NETWORK.native_asset(),
-        amount: Amount::ZERO,
-        includes_fee: true,
-        destination: to.clone(),
-        request: None,
-        call: None,
-        to_contract: false,
-        reference: None,
-        fees_from: old.account,
-        fee_cap: Amount::new(FEE_CAP),
-    }
+fn sweep_intent(old: &TestWallet, to: &Address) -> Intent {
+    Intent { amount: Amount::ZERO, includes_fee: true, destination: to.clone(), ..old.intent() }
 }

@@ -5,16 +5,16 @@
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Bytes, Command, KeyId, Network};
 use strongroom_domain::{Refusal, protocol::Work};
+use strongroom_domain_testkit::names::clock;
 
-use super::super::forge::clock;
+use super::super::cluster::Cluster;
 use super::super::rounds::{HOLDERS, ProtocolMessages};
-use super::super::world::World;
 use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
-impl World {
+impl Cluster {
     fn give_up(&mut self, key: KeyId) {
         let reason = "a holder was restarted".to_owned();
-        self.forge.run(Command::FailCeremony { key, reason });
+        self.ledger.run(Command::FailCeremony { key, reason });
     }
 
     fn struck_ceremony(
@@ -46,30 +46,29 @@ impl World {
 }
 
 fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
+    let mut cluster = Cluster::start(clock());
     let mut tally = Tally::default();
     let mut drawn = Drawn::default();
     let mut again = 0;
     let strikes = strikes(rounds, 3);
     for strike in strikes.iter().copied() {
-        let ended = world.struck_ceremony(protocol, rounds, &mut drawn, Some(strike));
+        let ended = cluster.struck_ceremony(protocol, rounds, &mut drawn, Some(strike));
         let ended = ended.map_err(|(key, refusal)| {
-            world.give_up(key);
+            cluster.give_up(key);
             refusal
         });
         let lost = tally.count(strike, ended).is_none();
         // What the holder stored for the first ceremony must not prevent the second. For ECDSA,
         // where a ceremony takes a second or two, this is tried only after the last round.
         if lost && (strike.round == rounds || protocol != Protocol::Dkls23Secp256k1) {
-            world.struck_ceremony(protocol, rounds, &mut drawn, None).unwrap();
+            cluster.struck_ceremony(protocol, rounds, &mut drawn, None).unwrap();
             again += 1;
         }
     }
     assert_eq!(tally.all(), strikes.len());
     assert!(again > 0 || tally.began_again == 0, "{tally:?}");
-    let custody = world.custody(Network::LITECOIN_REGTEST);
-    world.pays(&custody);
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    cluster.pays(&wallet);
 }
 
 #[test]

@@ -12,21 +12,24 @@ use strongroom_domain::{
     signer::Quarantined,
     wallet::Tier,
 };
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{MAKER, OLA, clock},
+};
 use strongroom_sandbox::logged::events;
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::FEE};
 use strongroom_transport::TlsKey;
 use uuid::Uuid;
 
 use super::{
     super::{
-        forge::{Forge, clock},
+        cluster::{Cluster, HSM},
         governed::change_policy,
         link::{Link, commit},
         lives::{earlier, lives},
         proofs::{proves, unproven},
         signers::ConnectedSigner,
         sweeps::{bytes, rotate, rotation, sweep},
-        transactions::{Custody, FEE},
-        world::{HSM, World},
     },
     changes::refresh,
     keep, keep_exchange,
@@ -40,84 +43,87 @@ const READERS: usize = 3;
 const ASKED_AGAIN: usize = 4;
 
 /// Writes many kinds of events, and returns a wallet that pays at the end.
-fn whole_life(world: &mut World) -> Custody {
-    let frost = world.custody(Network::LITECOIN_REGTEST);
+fn whole_life(cluster: &mut Cluster) -> TestWallet {
+    let frost = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for _ in 0..lives().len() {
-        frost.fund(&mut world.forge);
+        frost.fund(&mut cluster.ledger);
     }
     for (_, end) in lives() {
-        end(world, &frost);
+        end(cluster, &frost);
     }
-    world.pays(&frost);
+    cluster.pays(&frost);
     let protocol = Protocol::Dkls23Secp256k1;
-    let ecdsa = world.custody_of(Network::ETHEREUM_DEV, protocol, &[0, 1, 2], &[0, 1]);
-    ecdsa.honest(&mut world.forge);
-    let token = world.custody(Network::ETHEREUM_DEV);
-    world.pays(&token);
-    proven_wallet(world);
-    let request = refresh(world, frost.key);
-    let epoch = world.agree_to(request);
-    world.changes(frost.key, epoch, 3, None).unwrap();
-    let frost = world.renewed(&frost);
-    world.pays(&frost);
-    change_policy(&mut world.forge, |_| ());
-    freeze_and_lift(&mut world.forge, frost.wallet);
-    rotate_away(world, &frost);
-    let halted = Halted { person: world.forge.people.officer, reason: "theft".to_owned() };
-    world.forge.run(Command::HaltKey { key: token.key, halted });
-    let signer = world.id(HSM);
-    let report = world.forge.report(signer);
-    world.forge.run(Command::ReachSigner { signer, report });
-    world.forge.run(Command::LoseSigner { signer, reason: "no answer".to_owned() });
-    let quarantined =
-        Quarantined { person: world.forge.people.officer, reason: "it was opened".to_owned() };
-    world.forge.run(Command::QuarantineSigner { signer, quarantined });
-    frost.honest(&mut world.forge);
+    let ecdsa = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &[0, 1, 2], &[0, 1]);
+    ecdsa.honest(&mut cluster.ledger);
+    let token = cluster.create_wallet(Network::ETHEREUM_DEV);
+    cluster.pays(&token);
+    proven_wallet(cluster);
+    let request = refresh(cluster, frost.key);
+    let epoch = cluster.agree_to(request);
+    cluster.changes(frost.key, epoch, 3, None).unwrap();
+    let frost = cluster.renewed(&frost);
+    cluster.pays(&frost);
+    change_policy(&mut cluster.ledger, |_| ());
+    freeze_and_lift(&mut cluster.ledger, frost.id);
+    rotate_away(cluster, &frost);
+    let halted = Halted { person: OLA, reason: "theft".to_owned() };
+    cluster.ledger.run(Command::HaltKey { key: token.key, halted });
+    let signer = cluster.id(HSM);
+    let report = cluster.report(signer);
+    cluster.ledger.run(Command::ReachSigner { signer, report });
+    cluster.ledger.run(Command::LoseSigner { signer, reason: "no answer".to_owned() });
+    let quarantined = Quarantined { person: OLA, reason: "it was opened".to_owned() };
+    cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
+    frost.honest(&mut cluster.ledger);
     frost
 }
 
-fn proven_wallet(world: &mut World) {
-    let key = unproven(world, Protocol::FrostSecp256k1Tr);
-    proves(world, key);
+fn proven_wallet(cluster: &mut Cluster) {
+    let key = unproven(cluster, Protocol::FrostSecp256k1Tr);
+    proves(cluster, key);
     let wallet = WalletId(Uuid::now_v7());
     let network = Network::LITECOIN_REGTEST;
-    let maker = world.forge.people.maker;
-    world.forge.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: maker });
+    cluster.ledger.run(Command::CreateWallet {
+        wallet,
+        network,
+        key,
+        tier: Tier::Hot,
+        person: MAKER,
+    });
 }
 
-fn freeze_and_lift(forge: &mut Forge, wallet: WalletId) {
+fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
     let freeze = FreezeId(Uuid::now_v7());
-    let officer = forge.people.officer;
     let reason = "a report of theft".to_owned();
     let scope = FreezeScope::Wallet(wallet);
-    forge.run(Command::Freeze(freeze::Set { freeze, scope, person: officer, reason }));
+    ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = forge.people.maker;
-    let expires_at = forge.time.plus_seconds(3600);
+    let expires_at = ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();
-    forge.run(Command::Propose { proposal, subject, maker, expires_at });
-    forge.agree(proposal);
+    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.reach_quorum(proposal);
 }
 
 /// Gives up a wallet with an authorised sweep.
-fn rotate_away(world: &mut World, successor: &Custody) {
-    let old = world.custody(Network::LITECOIN_REGTEST);
-    rotate(&mut world.forge, rotation(&old, successor));
-    let coin = old.fund(&mut world.forge);
-    let requested = sweep(&world.forge, &old, successor, &coin);
+fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
+    let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    rotate(&mut cluster.ledger, rotation(&old, successor));
+    let coin = old.fund(&mut cluster.ledger);
+    let requested = sweep(&cluster.ledger, &old, successor, &coin);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
-    world.forge.run(Command::RequestMove(requested));
+    cluster.ledger.run(Command::RequestMove(requested));
     let attempt = old.attempt(bytes(&old, &coin, &to), FEE);
     let spends = Spends::Utxos(vec![coin.outpoint]);
-    world.forge.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
 }
 
 /// A signer that reads the log from its first entry and is killed after every third.
 struct Reader<'a> {
     signer: &'a mut ConnectedSigner,
     identity: &'a TlsKey,
-    forge: &'a Forge,
+    ledger: &'a TestLedger,
+    entries: &'a [LogEntry],
     cosigned: u64,
     restarts: usize,
 }
@@ -132,19 +138,18 @@ impl Reader<'_> {
     }
 
     fn read(&self) -> &[LogEntry] {
-        &self.forge.entries[..usize::try_from(self.cosigned).unwrap()]
+        &self.entries[..usize::try_from(self.cosigned).unwrap()]
     }
 
     /// Reads the log up to this entry, cosigns it, and gets a checkpoint with enough cosignatures.
     fn follow(&mut self, line: usize) {
-        let notary = &self.forge.people.notary;
-        let entries = &self.forge.entries[..line];
+        let entries = &self.entries[..line];
         let mut wire = self.link();
         let before = usize::try_from(self.cosigned).unwrap();
         let push = Order::Extend { entries: entries[before..].to_vec(), signed_head: None };
         let reply = wire.ask(&push);
         assert!(matches!(reply, Reply::Status { .. }), "line {line}: {reply:?}");
-        let order = notary.cosign(entries, 0, self.cosigned);
+        let order = self.ledger.cosign_prefix(self.cosigned, line.try_into().unwrap());
         let reply = wire.ask(&order);
         assert!(matches!(reply, Reply::Cosigned { .. }), "line {line}: {reply:?}");
         keep_exchange(&order, &reply);
@@ -153,10 +158,10 @@ impl Reader<'_> {
     }
 
     fn cover(&self, link: &mut Link) {
-        let notary = &self.forge.people.notary;
-        let checkpoint = notary.witnessed(self.read(), 0, 0..notary.outside.len()).to_string();
         let size = self.cosigned;
-        assert_eq!(link.ask(&Order::Checkpoint { checkpoint }), Reply::Covered { size });
+        let witnesses = 0..self.ledger.witness_count();
+        let checkpoint = self.ledger.witnessed_then(size, witnesses, clock().plus_seconds(30));
+        assert_eq!(link.ask(&checkpoint), Reply::Covered { size });
     }
 
     /// The signer's answers to orders that it may refuse, by name or rule.
@@ -206,7 +211,7 @@ impl Reader<'_> {
         self.cover(&mut self.link());
         assert_eq!(self.says(latest), answers, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
-        let reply = self.link().ask(&self.forge.people.notary.cosign(self.read(), 0, 0));
+        let reply = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
         let conflict = Reply::WitnessConflict { size: self.cosigned };
         assert_eq!(reply, conflict, "line {line}");
     }
@@ -252,29 +257,30 @@ fn kinds(entries: &[LogEntry]) -> BTreeSet<String> {
 
 #[test]
 fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), earlier());
-    let custody = whole_life(&mut world);
-    let kinds = kinds(&world.forge.entries);
+    let mut cluster = Cluster::start(earlier());
+    let wallet = whole_life(&mut cluster);
+    let entries = &cluster.ledger.wire_entries();
+    let kinds = kinds(entries);
     assert!(kinds.len() >= 50, "{kinds:?}");
-    let lines = world.forge.entries.len();
+    let lines = cluster.ledger.entries.len();
     assert!(lines >= LINES, "{lines} lines");
-    assert!(world.forge.time < clock());
-    let World { signers, identity, forge, .. } = &mut world;
+    assert!(cluster.ledger.now < clock());
+    let Cluster { signers, identity, ledger, .. } = &mut cluster;
     let restarts: usize = std::thread::scope(|scope| {
         let readers: Vec<_> = signers[..READERS]
             .iter_mut()
             .enumerate()
             .map(|(place, signer)| {
                 let identity = &*identity;
-                let forge = &*forge;
+                let ledger = &*ledger;
                 scope.spawn(move || {
                     signer.kill();
                     for file in ["log.jsonl", "journal"] {
                         std::fs::write(signer.data.join(file), "").unwrap();
                     }
                     signer.start();
-                    let mut reader = Reader { signer, identity, forge, cosigned: 0, restarts: 0 };
+                    let mut reader =
+                        Reader { signer, identity, ledger, entries, cosigned: 0, restarts: 0 };
                     for line in (1..=lines).filter(|line| line % READERS == place) {
                         reader.dies(line);
                     }
@@ -288,5 +294,5 @@ fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
         readers.into_iter().map(|reader| reader.join().unwrap()).sum()
     });
     assert_eq!(restarts, lines);
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }

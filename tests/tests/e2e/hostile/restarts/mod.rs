@@ -15,10 +15,10 @@ use strongroom_domain::{
     Refusal,
     protocol::{Order, Reply, SignerBroadcast, Work},
 };
-use strongroom_fixtures::repetitions::wants_all;
+use strongroom_domain_testkit::repetitions::wants_all;
 
+use super::cluster::Cluster;
 use super::rounds::ProtocolMessages;
-use super::world::World;
 
 /// Longer messages aren't saved as seeds of the fuzzer, in bytes.
 const LONG: usize = 32 * 1024;
@@ -110,7 +110,7 @@ struct SessionRound<'a> {
     before: &'a ProtocolMessages,
 }
 
-impl World {
+impl Cluster {
     /// Sends an order to a signer that has the honest log, and kills the signer at the given
     /// moment.
     fn ask_struck(&mut self, signer: usize, order: &Order, strike: Option<Moment>) -> Reply {
@@ -134,7 +134,7 @@ impl World {
         reply
     }
 
-    /// Runs a round with all these signers, like [`World::round`]. It ends at the first refusal.
+    /// Runs a round with all these signers, like [`Cluster::round`]. It ends at the first refusal.
     fn struck_round(
         &mut self,
         who: &[usize],

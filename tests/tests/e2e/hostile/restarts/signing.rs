@@ -9,14 +9,14 @@ use strongroom_domain::{
     Refusal,
     protocol::{Order, Reply, Work},
 };
+use strongroom_domain_testkit::names::clock;
 
-use super::super::forge::clock;
+use super::super::cluster::Cluster;
 use super::super::proofs::{proves, unproven};
 use super::super::rounds::{HOLDERS, ProtocolMessages, SIGNERS, session};
-use super::super::world::World;
 use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
-impl World {
+impl Cluster {
     /// Runs a session of both signers. Each answers the last round once.
     fn struck_session(
         &mut self,
@@ -25,7 +25,7 @@ impl World {
         drawn: &mut Drawn,
         strike: Option<Strike>,
     ) -> Result<Vec<ProtocolMessages>, Refusal> {
-        let protocol = self.forge.state.keys[&key].existing().unwrap().plan.protocol;
+        let protocol = self.ledger.state.keys[&key].existing().unwrap().plan.protocol;
         let session = session();
         let mut before = self.named(&SIGNERS);
         let mut rounds = Vec::new();
@@ -57,29 +57,28 @@ impl World {
 }
 
 fn payments_are_signed(network: Network, protocol: Protocol) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let custody = world.custody_of(network, protocol, &HOLDERS, &SIGNERS);
+    let mut cluster = Cluster::start(clock());
+    let wallet = cluster.create_wallet_with(network, protocol, &HOLDERS, &SIGNERS);
     let mut tally = Tally::default();
     let mut drawn = Drawn::default();
     let rounds = signing_rounds(protocol).unwrap();
     let strikes = strikes(rounds, 2);
     for strike in strikes.iter().copied() {
-        let transfer = custody.honest(&mut world.forge).intent.transfer;
+        let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
         let work = Work::Attempt { transfer, attempt: 1 };
-        let ended = world.struck_session(custody.key, work, &mut drawn, Some(strike));
+        let ended = cluster.struck_session(wallet.key, work, &mut drawn, Some(strike));
         let messages = match tally.count(strike, ended) {
             Some(messages) => messages,
-            None => world.struck_session(custody.key, work, &mut drawn, None).unwrap(),
+            None => cluster.struck_session(wallet.key, work, &mut drawn, None).unwrap(),
         };
-        let payloads: Vec<SigningPayload> = world.payloads(transfer);
-        let signatures = world.combined(custody.key, &payloads, &messages).unwrap();
-        world.assemble(transfer, &signatures);
+        let payloads: Vec<SigningPayload> = cluster.payloads(transfer);
+        let signatures = cluster.combined(wallet.key, &payloads, &messages).unwrap();
+        cluster.assemble(transfer, &signatures);
     }
     assert_eq!(tally.all(), strikes.len());
     let ended = strikes.iter().filter(|strike| strike.ends_session(rounds)).count();
     assert!(tally.began_again >= ended, "{tally:?}");
-    world.pays(&custody);
+    cluster.pays(&wallet);
 }
 
 #[test]
@@ -93,20 +92,19 @@ fn ecdsa_signing_with_a_killed_signer_signs_the_payment() {
 }
 
 fn the_key_proves_itself(protocol: Protocol) {
-    let root = tempfile::tempdir().unwrap();
-    let mut world = World::found(root.path(), clock());
-    let key = unproven(&mut world, protocol);
+    let mut cluster = Cluster::start(clock());
+    let key = unproven(&mut cluster, protocol);
     let mut tally = Tally::default();
     let mut drawn = Drawn::default();
     let rounds = signing_rounds(protocol).unwrap();
     let strikes = strikes(rounds, 2);
     for strike in strikes.iter().copied() {
         let work = Work::Proof { key, epoch: 1 };
-        let ended = world.struck_session(key, work, &mut drawn, Some(strike));
+        let ended = cluster.struck_session(key, work, &mut drawn, Some(strike));
         tally.count(strike, ended);
     }
     assert_eq!(tally.all(), strikes.len());
-    proves(&mut world, key);
+    proves(&mut cluster, key);
 }
 
 #[test]

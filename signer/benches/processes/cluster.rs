@@ -1,14 +1,15 @@
 //! Runs real signers with a valid log, and plays the server: it sends them the log's new entries and
-//! orders. [`Forge`] writes the log, and has the keys of enough outside witnesses to cosign it.
+//! orders.
 
 use std::path::Path;
 
 use strongroom_domain::protocol::{Order, Reply};
 use strongroom_domain::{Position, SignerId, Timestamp};
+use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::order::Signer;
+use strongroom_signer_testkit::{LedgerExt as _, ledger_for};
 
 use super::cost::{Cost, Meter};
-use super::forge::Forge;
 use super::process::{Coordinator, Link, Process};
 
 enum Peer {
@@ -23,8 +24,9 @@ pub(crate) enum Where {
     Here,
 }
 
-pub(crate) struct World {
-    pub(crate) forge: Forge,
+/// Running signers, and the log that they follow.
+pub(crate) struct Cluster {
+    pub(crate) ledger: TestLedger,
     processes: Vec<Process>,
     pub(crate) ids: Vec<SignerId>,
     peers: Vec<Peer>,
@@ -35,14 +37,14 @@ pub(crate) struct World {
     checkpoint_cost: Cost,
 }
 
-impl World {
+impl Cluster {
     /// Founds a log that begins at `time`, and starts its signers.
-    pub(crate) fn found(root: &Path, holders: u16, at: Where, time: Timestamp) -> Self {
+    pub(crate) fn start(root: &Path, holders: u16, at: Where, time: Timestamp) -> Self {
         let coordinator = Coordinator::new();
         let mut processes: Vec<_> =
             (1..=usize::from(holders)).map(|number| Process::make(root, number)).collect();
-        let forge = Forge::found(processes.iter().map(Process::enrolment).collect(), time);
-        let genesis = forge.genesis();
+        let ledger = ledger_for(processes.iter().map(Process::enrolment).collect(), time);
+        let genesis = ledger.genesis();
         let mut peers = Vec::new();
         for process in &mut processes {
             process.pin(genesis, &coordinator);
@@ -53,8 +55,8 @@ impl World {
         }
         let ids = processes.iter().map(|signer| signer.enrolment().id).collect();
         let checkpoint_cost = Cost::default();
-        let mut world = Self {
-            forge,
+        let mut cluster = Self {
+            ledger,
             processes,
             ids,
             peers,
@@ -62,8 +64,8 @@ impl World {
             sent_until: Position::START,
             checkpoint_cost,
         };
-        world.update_signers();
-        world
+        cluster.update_signers();
+        cluster
     }
 
     /// The ids of the signers' processes.
@@ -108,26 +110,26 @@ impl World {
     /// The orders that bring signers up to date: the new entries, a checkpoint to cosign, and one
     /// with the outside witnesses' cosignatures. Without these, signers don't use a key.
     pub(crate) fn updates(&mut self) -> Vec<Order> {
-        let entries = self.forge.after(self.sent_until).to_vec();
+        let entries = self.ledger.after(self.sent_until);
         let meter = Meter::start(&[]);
-        let cosign = self.forge.cosign(self.sent_until.get());
-        let checkpoint = self.forge.counting();
+        let cosign = self.ledger.cosign(self.sent_until.get());
+        let checkpoint = self.ledger.fully_witnessed();
         self.checkpoint_cost += meter.stop();
-        self.sent_until = self.forge.head().position;
+        self.sent_until = self.ledger.head().position;
         vec![Order::Extend { entries, signed_head: None }, cosign, Order::Checkpoint { checkpoint }]
     }
 
     /// Like [`Self::updates`], without cosigning, because its proof takes long in a long log.
     pub(crate) fn updates_without_cosigning(&mut self) -> Vec<Order> {
-        let entries = self.forge.after(self.sent_until).to_vec();
-        self.sent_until = self.forge.head().position;
-        let checkpoint = self.forge.counting();
+        let entries = self.ledger.after(self.sent_until);
+        self.sent_until = self.ledger.head().position;
+        let checkpoint = self.ledger.fully_witnessed();
         vec![Order::Extend { entries, signed_head: None }, Order::Checkpoint { checkpoint }]
     }
 
     /// Sends restarted signers the latest checkpoint.
     pub(crate) fn send_checkpoint(&mut self) {
-        let checkpoint = self.forge.counting();
+        let checkpoint = self.ledger.fully_witnessed();
         self.send_to_all(vec![Order::Checkpoint { checkpoint }]);
     }
 
@@ -152,17 +154,15 @@ impl World {
         }
     }
 
-    /// Brings all signers up to date in parts, because a long log does not fit into one frame.
-    pub(crate) fn update_signers_in_parts(&mut self) {
-        while self.forge.head().position.get() - self.sent_until.get() > 2000 {
-            let entries = self.forge.after(self.sent_until)[..1000].to_vec();
-            self.sent_until = Position::new(self.sent_until.get() + 1000).unwrap();
-            for reply in self.ask_all(&Order::Extend { entries, signed_head: None }) {
-                assert!(matches!(reply, Reply::Status { .. }), "{reply:?}");
-            }
-        }
-        let orders = self.updates_without_cosigning();
-        self.send_to_all(orders);
+    /// Like [`Self::updates_without_cosigning`], in parts, because a long log does not fit into one frame.
+    pub(crate) fn updates_in_parts(&mut self) -> Vec<Order> {
+        let entries = self.ledger.after(self.sent_until);
+        self.sent_until = self.ledger.head().position;
+        let checkpoint = self.ledger.fully_witnessed();
+        let parts = entries
+            .chunks(1000)
+            .map(|part| Order::Extend { entries: part.to_vec(), signed_head: None });
+        parts.chain([Order::Checkpoint { checkpoint }]).collect()
     }
 
     /// Stops a signer's process and starts it again.

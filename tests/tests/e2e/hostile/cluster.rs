@@ -1,30 +1,27 @@
 //! Real signers with real keys, and the honest log that made them. No server runs. Tests write the log themselves with
-//! [`Forge`], and send the signers each order, as whoever has stolen the server could. Afterwards they make an honest
+//! [`TestLedger`], and send the signers each order, as whoever has stolen the server could. Afterwards they make an honest
 //! payment, to show that the signers still work.
-
-use std::path::Path;
 
 use strongroom_chains::{SignedTx, TransferContext};
 use strongroom_domain::{
-    AccountId, AddressPath, ClientId, Command, FundsModel, KeyId, Network, ProposalId, SignerId,
-    Timestamp, TransferId, WalletId,
+    Command, FundsModel, KeyId, Network, SignerId, Timestamp, TransferId,
     charter::Enrolment,
-    key::{CeremonyPlan, Custody as Kept, Protocol},
+    key::{Custody, Protocol},
     protocol::{LogEntry, Reply},
+    signer::ProgramReport,
     transfer::AttemptSigned,
-    wallet::{AddressDerived, Tier},
 };
+use strongroom_domain_testkit::{TestLedger, builders::log_id};
+use strongroom_signer_testkit::{LedgerExt as _, TestWallet, ledger_for};
 use strongroom_transport::TlsKey;
-use uuid::Uuid;
+use tempfile::TempDir;
 
 use super::{
     catalogue::answers,
-    forge::{Forge, strange_address},
     link::Link,
     offline::OfflineMachine,
     proofs::proves,
     signers::{ConnectedSigner, server_identity},
-    transactions::{CHANGE, Custody, DEPOSIT},
 };
 
 /// The index of the signer with the HSM.
@@ -32,41 +29,42 @@ pub(super) const HSM: usize = 3;
 /// The index of the signer without a network.
 pub(super) const OFFLINE: usize = 4;
 
-pub(super) struct World {
+/// Running signers, and the honest log that they follow.
+pub(super) struct Cluster {
     /// Those with a network.
     pub(super) signers: Vec<ConnectedSigner>,
     offline: OfflineMachine,
     /// The signers that hold the keys of multisig wallets.
     pub(super) cosigners: [usize; 2],
     pub(super) identity: TlsKey,
-    pub(super) forge: Forge,
+    pub(super) ledger: TestLedger,
     /// Pays after each case that is tried with another key.
-    pub(super) payer: Option<Custody>,
+    pub(super) payer: Option<TestWallet>,
+    /// Contains the signers' files. Declared last, so that they stop before it is removed.
+    pub(super) root: TempDir,
 }
 
-impl World {
+impl Cluster {
     /// Creates a log whose first entry has the time `time`, and starts every signer with it.
-    pub(super) fn found(root: &Path, time: Timestamp) -> Self {
-        let root = root.canonicalize().unwrap();
+    pub(super) fn start(time: Timestamp) -> Self {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().canonicalize().unwrap();
         let identity = server_identity();
         let mut signers: Vec<_> =
-            (1..=OFFLINE).map(|number| ConnectedSigner::init(&root, number)).collect();
+            (1..=OFFLINE).map(|number| ConnectedSigner::init(&path, number)).collect();
         let offline = OfflineMachine::init();
         let enrolled = signers.iter().map(|signer| &signer.enrolment).chain([&offline.enrolment]);
-        let mut forge = Forge::found(enrolled.cloned().collect(), time);
+        let ledger = ledger_for(enrolled.cloned().collect(), time);
         for signer in &mut signers {
-            signer.pin(forge.genesis(), &identity);
+            signer.pin(ledger.genesis(), &identity);
             signer.start();
         }
-        for signer in &signers {
-            forge.identities.insert(signer.enrolment.id, std::sync::Arc::clone(&signer.identity));
-        }
-        Self { signers, offline, cosigners: [0, 1], identity, forge, payer: None }
+        Self { signers, offline, cosigners: [0, 1], identity, ledger, payer: None, root }
     }
 
     pub(super) fn link(&self, signer: usize) -> Link {
         if signer == OFFLINE {
-            return Link::visit(self.offline.unlock(&self.forge));
+            return Link::visit(self.offline.unlock(&self.ledger));
         }
         self.signers[signer].link(&self.identity)
     }
@@ -92,9 +90,9 @@ impl World {
     pub(super) fn reader(&self, signer: usize) -> Link {
         let mut link = self.link(signer);
         let head = link.head();
-        link.follow(self.forge.after(head.position));
-        assert_eq!(link.head(), self.forge.head());
-        link.cover(&self.forge);
+        link.follow(&self.ledger.after(head.position));
+        assert_eq!(link.head(), self.ledger.head());
+        link.cover(&self.ledger);
         link
     }
 
@@ -117,6 +115,21 @@ impl World {
         }
     }
 
+    /// Lets `lie` extend a fork of the log, which signers must reject as in [`Self::lied_to`]. They must then still sign for
+    /// [`Self::payer`].
+    #[track_caller]
+    pub(super) fn rejects(&mut self, case: &str, lie: impl FnOnce(&mut TestLedger)) {
+        let mut fork = self.ledger.clone();
+        lie(&mut fork);
+        self.lied_to(case, &fork.after(self.ledger.head().position));
+        self.pays(&self.payer.clone().unwrap());
+    }
+
+    /// A connected signer's current report of its build.
+    pub(super) fn report(&self, signer: SignerId) -> ProgramReport {
+        self.signers[self.index(signer)].reporter()(log_id(&self.ledger.state), self.ledger.now)
+    }
+
     /// Requests a key of these signers, and approves it if `approve`.
     pub(super) fn request_key(
         &mut self,
@@ -124,33 +137,27 @@ impl World {
         holders: &[usize],
         approve: bool,
     ) -> KeyId {
-        let key = KeyId(Uuid::now_v7());
-        let proposal = ProposalId(Uuid::now_v7());
         let participants = holders.iter().map(|signer| self.id(*signer)).collect();
         let threshold = if holders.len() == 1 { 1 } else { 2 };
-        let plan = CeremonyPlan { key, protocol, threshold, participants };
-        let expires_at = self.forge.time.plus_seconds(86_400);
-        let maker = self.forge.people.maker;
-        let cosigners = Vec::new();
-        self.forge.run(Command::RequestKey { proposal, plan, cosigners, maker, expires_at });
+        let (key, proposal) = self.ledger.propose_key(protocol, threshold, participants);
         if approve {
-            self.forge.agree(proposal);
+            self.ledger.reach_quorum(proposal);
         }
         key
     }
 
     fn make_key(&mut self, protocol: Protocol, holders: &[usize]) -> KeyId {
         match protocol.custody() {
-            Kept::Cosigners => panic!("a multisig key names its cosigners"),
-            Kept::Shares => self.make_in_rounds(protocol, holders),
-            Kept::Whole => {
+            Custody::Cosigners => panic!("a multisig key names its cosigners"),
+            Custody::Shares => self.make_in_rounds(protocol, holders),
+            Custody::Whole => {
                 if holders == [HSM] {
                     self.signers[HSM].move_to_process();
                 }
                 let key = self.request_key(protocol, holders, true);
                 match self.reader(holders[0]).begin(key) {
                     Reply::Confirmed { confirmed } => {
-                        self.forge.run(Command::ConfirmKey { key, confirmed });
+                        self.ledger.run(Command::ConfirmKey { key, confirmed });
                     }
                     other => panic!("{other:?}"),
                 }
@@ -160,7 +167,7 @@ impl World {
     }
 
     /// Creates a key, a wallet, an account and a funded address.
-    pub(super) fn custody(&mut self, network: Network) -> Custody {
+    pub(super) fn create_wallet(&mut self, network: Network) -> TestWallet {
         let (protocol, holders, signers) = match network.funds() {
             FundsModel::Outputs => (Protocol::FrostSecp256k1Tr, vec![0, 1, 2], vec![0, 1]),
             FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
@@ -168,56 +175,34 @@ impl World {
             }
             FundsModel::Nonces => (Protocol::Pkcs11Secp256k1, vec![HSM], vec![HSM]),
         };
-        self.custody_of(network, protocol, &holders, &signers)
+        self.create_wallet_with(network, protocol, &holders, &signers)
     }
 
-    /// Like [`Self::custody`], with a key of this protocol.
-    pub(super) fn custody_of(
+    /// Like [`Self::create_wallet`], with a key of this protocol.
+    pub(super) fn create_wallet_with(
         &mut self,
         network: Network,
         protocol: Protocol,
         holders: &[usize],
         signers: &[usize],
-    ) -> Custody {
+    ) -> TestWallet {
         let key = self.make_key(protocol, holders);
         proves(self, key);
-        self.wallet_of(key, network, signers)
+        self.wallet_for_key(key, network, signers)
     }
 
     /// Creates a wallet, an account and a funded address for a key that counts as proven in the
     /// log.
-    pub(super) fn wallet_of(&mut self, key: KeyId, network: Network, signers: &[usize]) -> Custody {
+    pub(super) fn wallet_for_key(
+        &mut self,
+        key: KeyId,
+        network: Network,
+        signers: &[usize],
+    ) -> TestWallet {
         let signers = signers.iter().copied().map(|signer| self.id(signer)).collect();
-        let wallet = WalletId(Uuid::now_v7());
-        let account = AccountId(Uuid::now_v7());
-        let forge = &mut self.forge;
-        let maker = forge.people.maker;
-        forge.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: maker });
-        let client = ClientId(Uuid::now_v7());
-        let asset = network.native_asset();
-        forge.run(Command::OpenAccount { account, client, asset, person: maker });
-        let active = forge.state.keys[&key].active().unwrap();
-        let mut custody = Custody {
-            network,
-            key,
-            wallet,
-            account,
-            deposit: strange_address(network),
-            public_key: active.public_key.array().unwrap(),
-            package: active.public_package.clone(),
-            signers,
-        };
-        custody.deposit = custody.address(DEPOSIT);
-        let mut derive = |path: AddressPath, account| {
-            let derived = AddressDerived { address: custody.address(path), path, account };
-            forge.run(Command::DeriveAddress { wallet, derived });
-        };
-        derive(DEPOSIT, Some(account));
-        if network.funds() == FundsModel::Outputs {
-            derive(CHANGE, None);
-        }
-        custody.fund(&mut self.forge);
-        custody
+        let wallet = TestWallet::create(&mut self.ledger, key, network, signers);
+        wallet.fund(&mut self.ledger);
+        wallet
     }
 
     /// Makes an honest payment if there is a payer.
@@ -231,33 +216,33 @@ impl World {
     /// Adds verified signatures to a transfer's current attempt.
     #[track_caller]
     pub(super) fn assemble(&self, transfer: TransferId, signatures: &[[u8; 64]]) -> SignedTx {
-        let case = TransferContext::of(&self.forge.state, transfer).unwrap();
+        let case = TransferContext::of(&self.ledger.state, transfer).unwrap();
         case.assemble(signatures).unwrap()
     }
 
     /// Makes an honest payment. All its signers must sign, and the signatures are verified.
     #[track_caller]
-    pub(super) fn pays(&mut self, custody: &Custody) {
-        let request = custody.honest(&mut self.forge);
-        drop(self.signed(custody, request.intent.transfer));
+    pub(super) fn pays(&mut self, wallet: &TestWallet) {
+        let request = wallet.honest(&mut self.ledger);
+        drop(self.signed(wallet, request.intent.transfer));
     }
 
     /// Signs a transfer's current attempt, and records it.
     #[track_caller]
-    pub(super) fn sign(&mut self, custody: &Custody, transfer: TransferId) {
-        let signed = self.signed(custody, transfer);
-        self.forge.run(Command::RecordSigned { transfer, signed });
+    pub(super) fn sign(&mut self, wallet: &TestWallet, transfer: TransferId) {
+        let signed = self.signed(wallet, transfer);
+        self.ledger.run(Command::RecordSigned { transfer, signed });
     }
 
     /// Signs a transfer's current attempt with all its signers, and verifies the result.
     #[track_caller]
-    pub(super) fn signed(&self, custody: &Custody, transfer: TransferId) -> AttemptSigned {
-        let attempt = self.forge.state.transfers[&transfer].attempts().unwrap().current.attempt;
-        let protocol = self.forge.state.keys[&custody.key].existing().unwrap().plan.protocol;
-        let signatures = if protocol.custody() == Kept::Shares {
-            self.signs(custody, transfer)
+    pub(super) fn signed(&self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
+        let attempt = self.ledger.state.transfers[&transfer].attempts().unwrap().current.attempt;
+        let protocol = self.ledger.state.keys[&wallet.key].existing().unwrap().plan.protocol;
+        let signatures = if protocol.custody() == Custody::Shares {
+            self.signs(wallet, transfer)
         } else {
-            match self.reader(self.index(custody.signers[0])).sign_alone(transfer, attempt) {
+            match self.reader(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {
                 Reply::Signatures { signatures } => {
                     signatures.iter().map(|bytes| bytes.array().unwrap()).collect()
                 }

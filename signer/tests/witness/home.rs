@@ -1,16 +1,17 @@
-//! Creates a small institution with one real signer. There is no server: the tests write the log
-//! themselves, and send it to the signer.
-
-pub(crate) mod cold;
-mod log;
-
-pub(crate) use log::{CUSTODIANS, Log, MAKER, OFFICER, log_keys, seconds};
+//! One real signer, and a log that enrolls it. There is no server: the tests write the log and send it to the signer.
 
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{
     Digest, Head, Rule, SignerId, Timestamp,
+    charter::{self, CharterText, Link, Role, WitnessAlgorithm},
     protocol::{Order, Reply},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    checkpoints::external_witness,
+    genesis::{charter_for, genesis_command, simulated_signer},
+    names::{ANN, LOG, clock},
 };
 use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::Words};
@@ -23,12 +24,15 @@ use strongroom_signer::{
     order::{Signer, SignerParts, StartError},
     snapshot,
 };
+use strongroom_signer_testkit::{LedgerExt as _, enrollment};
 use tempfile::TempDir;
 
+use crate::cold;
+
 /// A signer's directory, and the honest log.
-pub(crate) struct World {
+pub(crate) struct SignerHome {
     folder: TempDir,
-    pub(crate) log: Log,
+    pub(crate) ledger: TestLedger,
     pub(crate) me: SignerId,
 }
 
@@ -45,17 +49,32 @@ fn offline_identity(
     Identity::create_offline(directory, name, passphrase, &words)
 }
 
-impl World {
+/// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
+/// approver and a key custodian.
+fn charter(me: &Enrolment) -> CharterText {
+    let other = charter::Enrolment { link: Link::Offline, ..simulated_signer(cold::OTHER) };
+    let mut charter = charter_for(LOG, vec![enrollment(me), other], cold::policy());
+    charter.people.iter_mut().find(|user| user.id == ANN).unwrap().roles.insert(Role::KeyCustodian);
+    charter.witnessing.outside = vec![
+        external_witness(1, WitnessAlgorithm::Ed25519),
+        external_witness(2, WitnessAlgorithm::MlDsa44),
+    ];
+    charter
+}
+
+pub(crate) fn seconds(at: u64) -> Timestamp {
+    Timestamp::EPOCH.plus_seconds(at)
+}
+
+impl SignerHome {
     /// A signer that has read nothing yet, and a log that enrols it.
-    pub(crate) fn founded() -> Self {
-        Self::create(Identity::create, Log::empty())
+    pub(crate) fn connected() -> Self {
+        Self::create(Identity::create, clock())
     }
 
-    /// Like [`Self::founded`], with an offline signer, and three hours ago.
+    /// Like [`Self::connected`], with an offline signer, and three hours ago.
     pub(crate) fn offline() -> Self {
-        let mut log = Log::empty();
-        log.time = Timestamp::from_micros(log.time.micros() - 3 * 3_600_000_000);
-        Self::create(offline_identity, log)
+        Self::create(offline_identity, Timestamp::from_micros(clock().micros() - 3 * 3_600_000_000))
     }
 
     /// Puts a new machine with the same seed words in the signer's place.
@@ -70,14 +89,15 @@ impl World {
 
     fn create(
         identity: fn(&Path, &str, &Secret) -> Result<Enrolment, IdentityError>,
-        mut log: Log,
+        now: Timestamp,
     ) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let enrolment = identity(folder.path(), "signer 1", &passphrase()).unwrap();
         Journal::create(&folder.path().join("journal")).unwrap();
         LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
-        log.run(log::found(&enrolment));
-        Self { folder, log, me: SignerId(enrolment.signer) }
+        let mut ledger = TestLedger::unchecked(now);
+        ledger.run(genesis_command(charter(&enrolment)));
+        Self { folder, ledger, me: SignerId(enrolment.signer) }
     }
 
     pub(crate) fn directory(&self) -> &Path {
@@ -89,12 +109,12 @@ impl World {
     }
 
     pub(crate) fn genesis(&self) -> Digest {
-        self.log.heads[0].leaf
+        self.ledger.genesis()
     }
 
     /// Starts the signer with the files in its directory.
     pub(crate) fn try_open(&self) -> Result<Signer, StartError> {
-        self.open_at(log::now)
+        self.open_at(clock)
     }
 
     /// Like [`Self::try_open`], with another clock.
@@ -119,7 +139,7 @@ impl World {
         let signer = self.me;
         let pinned = Pinned { genesis, signer, identity_key, witness_key };
         let snapshot = snapshot::read(self.directory(), &sealer, &pinned);
-        Follower::open(&self.copy(), state, pinned, log::now(), snapshot).unwrap()
+        Follower::open(&self.copy(), state, pinned, clock(), snapshot).unwrap()
     }
 
     /// Encrypts the signer's files.
@@ -127,16 +147,16 @@ impl World {
         Sealer::open(self.directory(), &passphrase()).unwrap()
     }
 
-    /// Starts the signer and sends it all of `log`.
-    pub(crate) fn reader_of(&self, log: &Log) -> Signer {
+    /// Starts the signer and sends it all of `ledger`.
+    pub(crate) fn reader_of(&self, ledger: &TestLedger) -> Signer {
         let signer = self.try_open().unwrap();
-        follow(&signer, log);
+        follow(&signer, ledger);
         signer
     }
 
     /// Starts the signer and sends it all of the honest log.
     pub(crate) fn reader(&self) -> Signer {
-        self.reader_of(&self.log)
+        self.reader_of(&self.ledger)
     }
 }
 
@@ -152,16 +172,15 @@ pub(crate) fn head(signer: &Signer) -> Head {
     }
 }
 
-/// Sends the entries of `log` that the signer lacks.
-pub(crate) fn push(signer: &Signer, log: &Log) -> Reply {
-    let from = usize::try_from(head(signer).position.get()).unwrap();
-    ask(signer, &Order::Extend { entries: log.entries[from..].to_vec(), signed_head: None })
+/// Sends the entries of `ledger` that the signer lacks.
+pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> Reply {
+    ask(signer, &Order::Extend { entries: ledger.after(head(signer).position), signed_head: None })
 }
 
 #[track_caller]
-pub(crate) fn follow(signer: &Signer, log: &Log) {
-    let reply = push(signer, log);
-    assert!(matches!(reply, Reply::Status { head, .. } if head == log.state.head), "{reply:?}");
+pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
+    let reply = push(signer, ledger);
+    assert!(matches!(reply, Reply::Status { head, .. } if head == ledger.state.head), "{reply:?}");
 }
 
 #[track_caller]

@@ -1,0 +1,198 @@
+//! A log that enrolls real signers, and the requests that carry its entries and checkpoints to them.
+
+use std::{cell::RefCell, ops::Range};
+
+use strongroom_domain::{
+    Command, Digest, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, Timestamp,
+    charter::{Enrolment, Link, WitnessAlgorithm},
+    key::{CeremonyPlan, Protocol},
+    proposal::Proposal,
+    protocol::{LogEntry, Order},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    checkpoints::{consistency_proof, external_witness, externally_cosigned},
+    genesis::{allowlisted, charter_for, genesis_command, policy_for},
+    names::{BEN, CAT, DAN, ETH, LTC, MAKER, clock},
+};
+use strongroom_eventlog::{Note, export::Pair, leaf_hash};
+use strongroom_signer::identity;
+use uuid::Uuid;
+
+use crate::wallet::{ETHER, FEE_CAP, allowlisted_address};
+
+thread_local! {
+    /// The latest result of [`LedgerExt::fully_witnessed`], with the head that it covers.
+    static LATEST_CHECKPOINT: RefCell<Option<(Head, String)>> = const { RefCell::new(None) };
+}
+
+/// Converts a signer's enrollment file to its entry in the governance configuration.
+pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
+    Enrolment {
+        id: SignerId(file.signer),
+        identity_key: file.identity_key.parse().unwrap(),
+        sealing_key: file.sealing_key.parse().unwrap(),
+        link: file.link.as_ref().map_or(Link::Offline, |link| Link::Connected {
+            witness_key: link.witness_key.parse().unwrap(),
+        }),
+        label: None,
+        running: None,
+    }
+}
+
+/// A log with a random ID that enrolls these signers at `now`, and permits withdrawals of LTC and ETH.
+///
+/// It has enough external witnesses for any key, so a checkpoint needs no cosignature from a signer.
+pub fn ledger_for(signers: Vec<Enrolment>, now: Timestamp) -> TestLedger {
+    let destinations = [(Network::ETHEREUM_DEV, "known-0"), (Network::LITECOIN_REGTEST, "known-1")]
+        .map(|(network, name)| allowlisted(network, allowlisted_address(network), name));
+    let mut policy = policy_for(destinations.into(), [(LTC, FEE_CAP), (ETH, ETHER / 100)]);
+    policy.confirmations = [(LTC.network(), 3), (ETH.network(), 3)].into();
+    let connected = signers.iter().filter_map(Enrolment::witness_key).count();
+    let mut charter = charter_for(LogId(Uuid::now_v7()), signers, policy);
+    charter.witnessing.outside =
+        (0..=2 * connected).map(|n| external_witness(n, WitnessAlgorithm::Ed25519)).collect();
+    let mut ledger = TestLedger::unchecked(now);
+    ledger.run(genesis_command(charter));
+    ledger.tick_us = 1;
+    ledger
+}
+
+/// What a server does with its log to drive signers. External witnesses are identified by their index.
+pub trait LedgerExt {
+    /// The position and leaf hash of the last entry.
+    fn head(&self) -> Head;
+
+    /// The number of entries.
+    fn size(&self) -> u64;
+
+    /// The genesis hash.
+    fn genesis(&self) -> Digest;
+
+    /// All entries, as signers receive them.
+    fn wire_entries(&self) -> Vec<LogEntry>;
+
+    /// The entries after `position`, as signers receive them.
+    fn after(&self, position: Position) -> Vec<LogEntry>;
+
+    /// The number of external witnesses.
+    fn witness_count(&self) -> usize;
+
+    /// A checkpoint of the whole log without cosignatures.
+    fn checkpoint(&self) -> Note;
+
+    /// A checkpoint of the whole log that these witnesses cosigned. Cosignatures are dated slightly ahead, so signers
+    /// accept them, but never as evidence that an entry is old.
+    fn witnessed(&self, witnesses: Range<usize>) -> Note;
+
+    /// Like [`Self::witnessed`], with all witnesses. It is cached, because every signer gets it in every round.
+    fn fully_witnessed(&self) -> String;
+
+    /// A request with a checkpoint of the first `size` entries, which these witnesses cosigned at `time`.
+    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> Order;
+
+    /// A request to cosign the whole log, with a consistency proof from size `old`.
+    fn cosign(&self, old: u64) -> Order;
+
+    /// Like [`Self::cosign`], for the first `size` entries.
+    fn cosign_prefix(&self, old: u64, size: u64) -> Order;
+
+    /// Proposes a new key.
+    fn propose_key(
+        &mut self,
+        protocol: Protocol,
+        threshold: u16,
+        participants: Vec<SignerId>,
+    ) -> (KeyId, ProposalId);
+
+    /// Records as many approvals as the proposal needs. `ANN` doesn't vote, because she may be the initiator.
+    fn reach_quorum(&mut self, proposal: ProposalId);
+}
+
+impl LedgerExt for TestLedger {
+    fn head(&self) -> Head {
+        self.state.head
+    }
+
+    fn size(&self) -> u64 {
+        self.state.head.position.get()
+    }
+
+    fn genesis(&self) -> Digest {
+        leaf_hash(&self.entries[0].entry)
+    }
+
+    fn wire_entries(&self) -> Vec<LogEntry> {
+        self.after(Position::START)
+    }
+
+    fn after(&self, position: Position) -> Vec<LogEntry> {
+        let convert = |Pair { entry, payload }| LogEntry {
+            entry: String::from_utf8(entry).unwrap(),
+            payload: String::from_utf8(payload).unwrap(),
+        };
+        let first = usize::try_from(position.get()).unwrap();
+        self.entries[first..].iter().cloned().map(convert).collect()
+    }
+
+    fn witness_count(&self) -> usize {
+        self.state.charter.in_force().unwrap().witnessing.outside.len()
+    }
+
+    fn checkpoint(&self) -> Note {
+        externally_cosigned(&self.state, &self.entries, [])
+    }
+
+    fn witnessed(&self, witnesses: Range<usize>) -> Note {
+        let time = clock().plus_seconds(30);
+        externally_cosigned(&self.state, &self.entries, witnesses.map(|index| (index, time)))
+    }
+
+    fn fully_witnessed(&self) -> String {
+        LATEST_CHECKPOINT.with_borrow_mut(|latest| {
+            latest.take_if(|(head, _)| *head != self.head());
+            let sign = || (self.head(), self.witnessed(0..self.witness_count()).to_string());
+            latest.get_or_insert_with(sign).1.clone()
+        })
+    }
+
+    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> Order {
+        let entries = &self.entries[..usize::try_from(size).unwrap()];
+        let note = externally_cosigned(&self.state, entries, witnesses.map(|index| (index, time)));
+        Order::Checkpoint { checkpoint: note.to_string() }
+    }
+
+    fn cosign(&self, old: u64) -> Order {
+        self.cosign_prefix(old, self.size())
+    }
+
+    fn cosign_prefix(&self, old: u64, size: u64) -> Order {
+        let entries = &self.entries[..usize::try_from(size).unwrap()];
+        let checkpoint = externally_cosigned(&self.state, entries, []).to_string();
+        Order::Cosign { old, proof: consistency_proof(entries, old), checkpoint }
+    }
+
+    fn propose_key(
+        &mut self,
+        protocol: Protocol,
+        threshold: u16,
+        participants: Vec<SignerId>,
+    ) -> (KeyId, ProposalId) {
+        let key = KeyId(Uuid::now_v7());
+        let proposal = ProposalId(Uuid::now_v7());
+        let plan = CeremonyPlan { key, protocol, threshold, participants };
+        let expires_at = self.now.plus_seconds(86_400);
+        let cosigners = Vec::new();
+        self.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
+        (key, proposal)
+    }
+
+    #[track_caller]
+    fn reach_quorum(&mut self, proposal: ProposalId) {
+        for approver in [BEN, CAT, DAN] {
+            if matches!(self.state.proposals.get(&proposal), Some(Proposal::Open(_))) {
+                self.approve(proposal, &[approver]);
+            }
+        }
+    }
+}

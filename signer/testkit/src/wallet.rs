@@ -1,0 +1,324 @@
+//! A wallet whose key real signers hold, and valid deposits and withdrawals for it. They exist only in the log.
+
+use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
+use strongroom_chains::frost::{GroupKey, KeyPath};
+use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_domain::transfer::AttemptAuthorised;
+use strongroom_domain::wallet::{AddressDerived, Coin, Tier};
+use strongroom_domain::{
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
+    FundsModel, Intent, KeyId, Network, ProposalId, SignerId, Spends, TransferId, WalletId,
+};
+use strongroom_domain_testkit::{TestLedger, builders::withdrawal_intent, names::MAKER};
+use uuid::Uuid;
+
+use crate::LedgerExt as _;
+
+/// What a payment costs on networks with UTXOs, in base units like the next three.
+pub const FEE: u128 = 10_000;
+pub const FEE_CAP: u128 = 100_000;
+/// What each deposit's UTXO is worth.
+pub const COIN: u128 = 1_000_000;
+/// What a payment pays.
+pub const AMOUNT: u128 = 400_000;
+/// In wei.
+pub const GAS_PRICE: u128 = 10_000_000_000;
+pub const ETHER: u128 = 1_000_000_000_000_000_000;
+
+/// The IDs and public key of a wallet with one account.
+#[derive(Clone)]
+pub struct TestWallet {
+    pub network: Network,
+    pub key: KeyId,
+    pub id: WalletId,
+    pub account: AccountId,
+    pub deposit: Address,
+    pub public_key: [u8; 33],
+    pub package: Bytes,
+    pub signers: Vec<SignerId>,
+}
+
+/// A withdrawal, and the proposal that approves it.
+#[derive(Clone)]
+pub struct TransferRequest {
+    pub intent: Intent,
+    pub proposal: ProposalId,
+}
+
+pub const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
+pub const DEPOSIT: AddressPath = AddressPath { branch: Branch::Deposit, index: 0 };
+
+impl TestWallet {
+    /// Creates an empty hot wallet with an account, for a key whose proof of possession is in the log.
+    pub fn create(
+        ledger: &mut TestLedger,
+        key: KeyId,
+        network: Network,
+        signers: Vec<SignerId>,
+    ) -> Self {
+        let id = WalletId(Uuid::now_v7());
+        let account = AccountId(Uuid::now_v7());
+        ledger.run(Command::CreateWallet {
+            wallet: id,
+            network,
+            key,
+            tier: Tier::Hot,
+            person: MAKER,
+        });
+        let client = ClientId(Uuid::now_v7());
+        let asset = network.native_asset();
+        ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        let active = ledger.state.keys[&key].active().unwrap();
+        let mut wallet = Self {
+            network,
+            key,
+            id,
+            account,
+            // Replaced below, because `address` needs the other fields.
+            deposit: strange_address(network),
+            public_key: active.public_key.array().unwrap(),
+            package: active.public_package.clone(),
+            signers,
+        };
+        wallet.deposit = wallet.address(DEPOSIT);
+        let mut derive = |path: AddressPath, account| {
+            let derived = AddressDerived { address: wallet.address(path), path, account };
+            ledger.run(Command::DeriveAddress { wallet: id, derived });
+        };
+        derive(DEPOSIT, Some(account));
+        if network.funds() == FundsModel::Outputs {
+            derive(CHANGE, None);
+        }
+        wallet
+    }
+
+    /// The public key of an address. On Ethereum and Tron the first address is the wallet's own.
+    pub fn key_of(&self, path: AddressPath) -> [u8; 33] {
+        match self.network.funds() {
+            FundsModel::Nonces | FundsModel::Expiring if path == DEPOSIT => self.public_key,
+            FundsModel::Nonces
+            | FundsModel::Plain
+            | FundsModel::Expiring
+            | FundsModel::Pooled
+            | FundsModel::Outputs => {
+                let path = KeyPath { change: path.branch.number(), index: path.index };
+                GroupKey::from_bytes(&self.public_key).unwrap().child(path).unwrap().to_bytes()
+            }
+        }
+    }
+
+    /// The address at this path.
+    pub fn address(&self, path: AddressPath) -> Address {
+        strongroom_chains::address_of(self.network, &self.key_of(path)).unwrap()
+    }
+
+    /// Records and credits a deposit.
+    pub fn fund(&self, ledger: &mut TestLedger) -> Coin {
+        let (coin, seen, credited) = self.deposit_commands();
+        ledger.run(seen);
+        ledger.run(credited.clone());
+        // If the policy needs sanctions lists, the first command only records that the deposit's sender is to be
+        // checked. The second one credits it.
+        if !ledger.state.checked_deposits.is_empty() {
+            ledger.run(credited);
+        }
+        coin
+    }
+
+    /// The UTXO of a new deposit, and the commands that record and credit it.
+    pub fn deposit_commands(&self) -> (Coin, Command, Command) {
+        let txid = Uuid::now_v7().simple().to_string().repeat(2);
+        let (place, amount) = match self.network.funds() {
+            FundsModel::Outputs => (format!("{txid}:0"), Amount::new(COIN)),
+            FundsModel::Plain | FundsModel::Pooled => unreachable!("no test runs there"),
+            FundsModel::Nonces | FundsModel::Expiring => (txid.clone(), Amount::new(ETHER)),
+        };
+        let deposit = DepositId::of(self.network, &place);
+        let seen = DepositSeen {
+            wallet: self.id,
+            address: self.deposit.clone(),
+            account: self.account,
+            asset: self.network.native_asset(),
+            amount,
+            origin: Origin::Payment,
+            place,
+            block: BlockRef { height: 7, hash: txid.clone() },
+            senders: Some([strange_address(self.network)].into()),
+        };
+        let coin = Coin::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
+        let credited = Command::CreditDeposit { deposit, confirmations: 3 };
+        (coin, Command::SeeDeposit { deposit, seen }, credited)
+    }
+
+    /// A new withdrawal to the [`allowlisted_address`].
+    pub fn intent(&self) -> Intent {
+        let (amount, fee_cap) = match self.network.funds() {
+            FundsModel::Outputs => (AMOUNT, FEE_CAP),
+            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+                unreachable!("no test runs there")
+            }
+            FundsModel::Nonces => (ETHER / 1000, ETHER / 1000),
+        };
+        let transfer = TransferId(Uuid::now_v7());
+        let asset = self.network.native_asset();
+        let to = allowlisted_address(self.network);
+        withdrawal_intent(transfer, self.account, self.id, asset, to, amount, fee_cap)
+    }
+
+    /// A new withdrawal, and the command that requests it.
+    pub fn request(&self, ledger: &TestLedger) -> (TransferRequest, Command) {
+        let intent = self.intent();
+        let proposal = ProposalId(Uuid::now_v7());
+        let command = Command::RequestTransfer {
+            intent: intent.clone(),
+            proposal,
+            maker: MAKER,
+            expires_at: ledger.now.plus_seconds(86_400),
+        };
+        (TransferRequest { intent, proposal }, command)
+    }
+
+    /// Requests a withdrawal.
+    pub fn ask(&self, ledger: &mut TestLedger) -> TransferRequest {
+        let (request, command) = self.request(ledger);
+        ledger.run(command);
+        request
+    }
+
+    /// Requests a withdrawal and approves it.
+    pub fn ask_and_approve(&self, ledger: &mut TestLedger) -> TransferRequest {
+        let request = self.ask(ledger);
+        ledger.reach_quorum(request.proposal);
+        request
+    }
+
+    /// Attempt 1 with this transaction, as an honest server would authorise it.
+    pub fn attempt(&self, unsigned: Bytes, fee: u128) -> AttemptAuthorised {
+        let key = self.key;
+        let signers = self.signers.clone();
+        AttemptAuthorised { attempt: 1, unsigned, fee: Amount::new(fee), key, signers }
+    }
+
+    /// The same with another number.
+    pub fn numbered_attempt(&self, number: u32, unsigned: Bytes, fee: u128) -> AttemptAuthorised {
+        AttemptAuthorised { attempt: number, ..self.attempt(unsigned, fee) }
+    }
+
+    /// Writes an attempt for an approved payment. The log stays valid, whatever the transaction's bytes are.
+    #[track_caller]
+    pub fn authorise(
+        &self,
+        ledger: &mut TestLedger,
+        request: &TransferRequest,
+        attempt: AttemptAuthorised,
+        spends: Spends,
+    ) {
+        let transfer = request.intent.transfer;
+        ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    }
+
+    /// The honest transaction with one UTXO.
+    pub fn psbt(&self, intent: &Intent, coin: &Coin, fee: u128) -> Bytes {
+        self.psbt_with(intent, coin, fee, |path| self.key_of(path))
+    }
+
+    /// Like [`Self::psbt`], with other public keys for the wallet's addresses.
+    pub fn psbt_with(
+        &self,
+        intent: &Intent,
+        coin: &Coin,
+        fee: u128,
+        key_of: impl Fn(AddressPath) -> [u8; 33],
+    ) -> Bytes {
+        let change = coin.amount.units() - intent.amount.units() - fee;
+        let plan = Plan {
+            inputs: vec![coin.clone()],
+            change: Some(Amount::new(change)),
+            fee: Amount::new(fee),
+        };
+        let chain = utxo::Chain::of(self.network).unwrap();
+        let built = utxo::build(chain, intent, &plan, CHANGE, |path| Some(key_of(path)));
+        built.unwrap().to_bytes()
+    }
+
+    /// The honest payment from an account.
+    pub fn payment(&self, intent: &Intent, nonce: u64) -> Bytes {
+        let chain = ethereum::Chain::of(self.network).unwrap();
+        let gas = gas(GAS_PRICE);
+        ethereum::build(chain, intent, nonce, gas).unwrap().to_bytes()
+    }
+
+    /// Funds, requests, approves and authorises an honest payment. Signers can sign it next.
+    #[track_caller]
+    pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
+        let coin = self.fund(ledger);
+        let request = self.ask_and_approve(ledger);
+        self.authorise_honestly(ledger, &request, &coin);
+        request
+    }
+
+    /// Authorizes the [`Self::honest_attempt`].
+    #[track_caller]
+    pub fn authorise_honestly(
+        &self,
+        ledger: &mut TestLedger,
+        request: &TransferRequest,
+        coin: &Coin,
+    ) {
+        let (attempt, spends) = self.honest_attempt(ledger, request, coin);
+        self.authorise(ledger, request, attempt, spends);
+    }
+
+    /// The attempt that an honest server would authorize. Only UTXO networks use `coin`.
+    pub fn honest_attempt(
+        &self,
+        ledger: &TestLedger,
+        request: &TransferRequest,
+        coin: &Coin,
+    ) -> (AttemptAuthorised, Spends) {
+        match self.network.funds() {
+            FundsModel::Outputs => {
+                let unsigned = self.psbt(&request.intent, coin, FEE);
+                (self.attempt(unsigned, FEE), Spends::Utxos(vec![coin.outpoint.clone()]))
+            }
+            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+                unreachable!("no test runs there")
+            }
+            FundsModel::Nonces => {
+                let nonce = self.next_nonce(ledger);
+                let unsigned = self.payment(&request.intent, nonce);
+                (self.attempt(unsigned, 21_000 * GAS_PRICE), Spends::AccountNonce(nonce))
+            }
+        }
+    }
+
+    /// The lowest free account nonce.
+    pub fn next_nonce(&self, ledger: &TestLedger) -> u64 {
+        let holding = ledger.state.wallets[&self.id].holding().unwrap();
+        holding.funds.balance().unwrap().lowest_nonce()
+    }
+}
+
+/// For a payment to an account without code.
+pub const fn gas(price: u128) -> Gas {
+    Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price }
+}
+
+/// A random compressed secp256k1 point without a known private key.
+pub fn point() -> [u8; 33] {
+    let key = k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng);
+    key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
+}
+
+/// An address that belongs to nobody in these tests.
+pub fn strange_address(network: Network) -> Address {
+    strongroom_chains::address_of(network, &point()).unwrap()
+}
+
+/// The destination of honest withdrawals. Its public key is the secp256k1 generator.
+pub fn allowlisted_address(network: Network) -> Address {
+    let key = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+    let key: [u8; 33] = key.parse::<Bytes>().unwrap().array().unwrap();
+    strongroom_chains::address_of(network, &key).unwrap()
+}

@@ -1,0 +1,99 @@
+//! The steps that these tests take with their logs.
+
+use strongroom_domain::{
+    AccountId, ClientId, Command, Head, KeyId, Network, ProposalId, SignerId, Timestamp,
+    charter::{LogResumed, Resumption},
+    key::{CeremonyPlan, Cosigner, Protocol},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::rollback_certificate,
+    checkpoints::externally_cosigned,
+    names::{ANN, BEN, LOG, MAKER, clock, label},
+};
+use uuid::Uuid;
+
+pub(crate) trait Steps {
+    /// Appends entries that have no effect on the tests. They are random, so two clones diverge.
+    fn grow(&mut self, entries: u8);
+
+    /// The same log with only its first `size` entries.
+    fn rewound(&self, size: u64) -> Self;
+
+    /// A checkpoint of the head that external witnesses cosigned at these times.
+    fn witnessed_at(&self, times: &[Timestamp]) -> String;
+
+    /// A checkpoint of the head that this many external witnesses cosigned just now.
+    fn witnessed_by(&self, witnesses: usize) -> String {
+        self.witnessed_at(&vec![clock(); witnesses])
+    }
+
+    /// A quorum's certificate that rolls the log back from `abandoned` to entry `from`.
+    fn rollback(&self, from: u64, abandoned: Head) -> LogResumed;
+
+    /// Like [`Self::rollback`], with any sequence number.
+    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogResumed;
+
+    /// Requests a key and approves it.
+    fn approve_key(&mut self, plan: CeremonyPlan, cosigners: Vec<Cosigner>) -> KeyId;
+
+    /// Requests and approves an HSM key that this signer holds alone.
+    fn request_key(&mut self, me: SignerId) -> KeyId {
+        let key = KeyId(Uuid::now_v7());
+        let protocol = Protocol::Pkcs11Secp256k1;
+        let plan = CeremonyPlan { key, protocol, threshold: 1, participants: vec![me] };
+        self.approve_key(plan, Vec::new())
+    }
+
+    /// Requests and approves a 2-of-3 multisig key of this signer and two devices.
+    fn request_multisig(&mut self, me: SignerId) -> KeyId {
+        let key = KeyId(Uuid::now_v7());
+        let protocol = Protocol::MultisigP2wsh;
+        let plan = CeremonyPlan { key, protocol, threshold: 2, participants: vec![me] };
+        let device = |name: &str| Cosigner { name: label(name), key: name.to_owned() };
+        self.approve_key(plan, vec![device("vault-1"), device("vault-2")])
+    }
+}
+
+impl Steps for TestLedger {
+    fn grow(&mut self, entries: u8) {
+        for _ in 0..entries {
+            let account = AccountId(Uuid::now_v7());
+            let client = ClientId(Uuid::now_v7());
+            let asset = Network::BITCOIN.native_asset();
+            self.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        }
+    }
+
+    fn rewound(&self, size: u64) -> Self {
+        let mut ledger = Self::unchecked(self.now);
+        for entry in &self.entries[..usize::try_from(size).unwrap()] {
+            ledger.apply(entry.clone());
+        }
+        ledger
+    }
+
+    fn witnessed_at(&self, times: &[Timestamp]) -> String {
+        externally_cosigned(&self.state, &self.entries, times.iter().copied().enumerate())
+            .to_string()
+    }
+
+    fn rollback(&self, from: u64, abandoned: Head) -> LogResumed {
+        let number = self.state.charter.in_force().unwrap().resumptions + 1;
+        self.numbered_rollback(number, from, abandoned)
+    }
+
+    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogResumed {
+        let from = self.history[usize::try_from(from).unwrap() - 1].head;
+        rollback_certificate(Resumption { log: LOG, number, abandoned, from }, &[ANN, BEN])
+    }
+
+    fn approve_key(&mut self, plan: CeremonyPlan, cosigners: Vec<Cosigner>) -> KeyId {
+        let key = plan.key;
+        let proposal = ProposalId(Uuid::now_v7());
+        let expires_at = self.in_an_hour();
+        self.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
+        self.approve(proposal, &[ANN, BEN]);
+        key
+    }
+}

@@ -1,0 +1,70 @@
+//! Writes entries that the rules forbid. They are still correctly chained; tests of broken chains alter them afterwards.
+
+use ed25519_dalek::SigningKey;
+use strongroom_domain::proposal::{Approved, ProposalEvent};
+use strongroom_domain::statement::Answer;
+use strongroom_domain::transfer::{MoveRequested, TransferEvent};
+use strongroom_domain::{Command, Event, PersonId, ProposalId, Stream, decide};
+use strongroom_domain_testkit::{
+    TestLedger,
+    names::{evidence, public},
+};
+
+/// Shorthands for [`TestLedger::force`].
+pub(super) trait Forgery {
+    /// Returns the events that the rules decide, without writing them.
+    fn decide(&self, command: Command) -> Vec<(Stream, Event)>;
+
+    /// Forces a command with a single event.
+    fn force_event(&mut self, command: Command, stream: Stream, event: impl Into<Event>);
+
+    /// Forces an internal transfer.
+    fn force_move(&mut self, requested: MoveRequested) {
+        let stream = Stream::Transfer(requested.intent.transfer);
+        let event = TransferEvent::from(requested.clone());
+        self.force_event(Command::RequestMove(requested), stream, event);
+    }
+
+    /// Writes a valid command with one extra event.
+    fn run_and_add(&mut self, command: Command, stream: Stream, event: impl Into<Event>);
+
+    /// Forces an approval that names the key `named`, with a signature over `text` by the key `signed`.
+    fn forge_approval(
+        &mut self,
+        proposal: ProposalId,
+        approver: PersonId,
+        named: &SigningKey,
+        signed: &SigningKey,
+        text: &str,
+    ) {
+        let answer = Answer::Approve;
+        let key = public(named);
+        let evidence = evidence(signed, text);
+        let event = Approved {
+            approver,
+            key: key.clone(),
+            evidence: Some(evidence.clone()),
+            program: false,
+        };
+        let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
+        self.force_event(command, Stream::Proposal(proposal), ProposalEvent::from(event));
+    }
+}
+
+impl Forgery for TestLedger {
+    #[track_caller]
+    fn decide(&self, command: Command) -> Vec<(Stream, Event)> {
+        decide(&self.state, command, self.now).unwrap()
+    }
+
+    fn force_event(&mut self, command: Command, stream: Stream, event: impl Into<Event>) {
+        self.force(command, vec![(stream, event.into())]);
+    }
+
+    #[track_caller]
+    fn run_and_add(&mut self, command: Command, stream: Stream, event: impl Into<Event>) {
+        let mut events = self.decide(command.clone());
+        events.push((stream, event.into()));
+        self.force(command, events);
+    }
+}

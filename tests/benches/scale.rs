@@ -26,12 +26,17 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use strongroom_commands::{Bus, LogClock, Request};
+use strongroom_domain::statement::Answer;
 use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
     protocol::{LogEntry, Order},
 };
+use strongroom_domain_testkit::{
+    builders::vote,
+    names::{ANN, BEN},
+};
 use strongroom_eventlog::{export::Reader, leaf_hash};
-use strongroom_fixtures::long_log::{House, Size, live_a_year, write};
+use strongroom_long_log::{Size, Workload, live_a_year, write};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
@@ -129,7 +134,7 @@ async fn load(log: &Path) {
 struct Ledger {
     bus: Bus,
     /// The institution that wrote the log. It makes the commands, because it has the keys.
-    house: House,
+    workload: Workload,
     size: Size,
     /// The number of the next client, deposit and transfer.
     next: u32,
@@ -149,7 +154,7 @@ impl Ledger {
         let used = memory().saturating_sub(before);
         println!("with a snapshot, the server started in {took:.1?}, and uses {used} MiB");
         // The log has smaller numbers.
-        Self { bus, house: House::new(SEED), size, next: 1_000_000_000 }
+        Self { bus, workload: Workload::new(SEED), size, next: 1_000_000_000 }
     }
 
     async fn run(&self, command: Command) {
@@ -164,30 +169,30 @@ impl Ledger {
 
     /// The times of a new address, an approval, a planned transfer and a block.
     async fn round(&mut self) -> [Duration; 4] {
-        let house = &self.house;
+        let workload = &self.workload;
         let number = self.next;
-        self.run(house.open_account(number)).await;
+        self.run(workload.open_account(number)).await;
         let started = Instant::now();
-        let derive = self.bus.read(|state| house.derive(state, number));
+        let derive = self.bus.read(|state| workload.derive(state, number));
         self.run(derive).await;
         let address = started.elapsed();
         let client = number % self.size.clients;
-        let [see, credit] = self.bus.read(|state| house.deposit(state, number, client));
+        let [see, credit] = self.bus.read(|state| workload.deposit(state, number, client));
         self.run(see).await;
         self.run(credit).await;
-        self.run(house.request(self.bus.now(), number, client, 0)).await;
-        let proposal = house.proposal(number);
-        self.run(self.bus.read(|state| house.approve(state, proposal, 0))).await;
-        let approve = self.bus.read(|state| house.approve(state, proposal, 1));
+        self.run(workload.request(self.bus.now(), number, client, 0)).await;
+        let proposal = workload.proposal(number);
+        self.run(self.bus.read(|state| vote(state, proposal, ANN, Answer::Approve))).await;
+        let approve = self.bus.read(|state| vote(state, proposal, BEN, Answer::Approve));
         let approval = self.timed(approve).await;
         let started = Instant::now();
-        let plan = self.bus.read(|state| house.plan(state, house.transfer(number)));
+        let plan = self.bus.read(|state| workload.plan(state, workload.transfer(number)));
         self.run(plan).await;
         let planned = started.elapsed();
         let numbers = number.saturating_add(1)..=number.saturating_add(BLOCK);
         let deposits: Vec<[Command; 2]> = self.bus.read(|state| {
             let client = |number: u32| number % self.size.clients;
-            numbers.map(|number| house.deposit(state, number, client(number))).collect()
+            numbers.map(|number| workload.deposit(state, number, client(number))).collect()
         });
         let started = Instant::now();
         let (seen, credited): (Vec<_>, Vec<_>) =

@@ -196,7 +196,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
 const FORBIDDEN_NAMES: &[&str] = &["utils", "util", "helpers", "helper", "misc", "types", "common"];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().canonicalize().unwrap()
 }
 
 /// For this platform only, so that packages of other platforms needn't be downloaded. Those of features that the
@@ -288,8 +288,8 @@ fn a_signer_without_a_feature_lacks_its_library() {
 }
 
 /// The index in [`LAYERS`] of the top-level directory that contains this path.
-fn layer(path: &serde_json::Value) -> usize {
-    let path = shown(Path::new(path.as_str().unwrap()));
+fn layer(path: impl AsRef<Path>) -> usize {
+    let path = shown(path.as_ref());
     let directory = path.split('/').next().unwrap();
     let index = LAYERS.iter().position(|layer| *layer == directory);
     index.unwrap_or_else(|| panic!("{path} is in no layer: move it, or add {directory} to LAYERS"))
@@ -302,14 +302,32 @@ fn dependencies_between_directories_point_downward() {
     let mut upward = Vec::new();
     let packages = metadata["packages"].as_array().unwrap();
     for package in packages.iter().filter(|package| package["source"].is_null()) {
-        let own_layer = layer(&package["manifest_path"]);
+        let own_layer = layer(package["manifest_path"].as_str().unwrap());
         for dependency in package["dependencies"].as_array().unwrap() {
-            if dependency.get("path").is_some_and(|path| layer(path) < own_layer) {
+            if dependency["path"].as_str().is_some_and(|path| layer(path) < own_layer) {
                 upward.push(format!("{} -> {}", package["name"], dependency["name"]));
             }
         }
     }
     assert!(upward.is_empty(), "these dependencies point upward in LAYERS: {upward:#?}");
+}
+
+/// Including a file with `#[path]` is a dependency that Cargo doesn't see.
+#[test]
+fn included_files_point_downward() {
+    let mut upward = Vec::new();
+    for file in rust_files() {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let includes =
+            text.lines().filter_map(|line| line.strip_prefix("#[path = \"")?.strip_suffix("\"]"));
+        for include in includes {
+            let target = file.with_file_name(include).canonicalize().unwrap();
+            if layer(&target) < layer(&file) {
+                upward.push(format!("{} -> {}", shown(&file), shown(&target)));
+            }
+        }
+    }
+    assert!(upward.is_empty(), "these includes point upward in LAYERS: {upward:#?}");
 }
 
 #[test]

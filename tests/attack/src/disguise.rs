@@ -10,10 +10,10 @@ use strongroom_domain::{
     proposal_context,
     statement::{self, Answer},
 };
+use strongroom_domain_testkit::names::label;
 
 use crate::{
     contracts::admitted,
-    founding::label,
     heist::Heist,
     injection::Template,
     screen::Page,

@@ -12,10 +12,10 @@ use strongroom_domain::{
     transfer::{AttemptFound, Lapsed, Stopped},
     wallet::{AddressDerived, Rotation},
 };
+use strongroom_domain_testkit::names::label;
 
 use crate::{
     contracts::admitted,
-    founding::label,
     heist::{Heist, StolenPart, Storyline},
     judge::{FrozenScope, Theft},
     life::block,

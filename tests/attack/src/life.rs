@@ -15,11 +15,11 @@ use strongroom_domain::{
     statement::{self, Answer},
     statement_together,
 };
+use strongroom_domain_testkit::names::{evidence, label, public, sign};
 
 use crate::{
     chain::{TrueDeposit, script},
     contracts::admitted,
-    founding::{evidence, label, public, sign},
     heist::{Heist, StolenPart},
     judge::Matter,
     reading::ReadingContext,

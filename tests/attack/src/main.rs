@@ -21,8 +21,6 @@ mod chain;
 mod contracts;
 mod disguise;
 mod episode;
-#[path = "../../fixtures/src/founding.rs"]
-mod founding;
 mod heist;
 mod injection;
 mod judge;

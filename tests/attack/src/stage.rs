@@ -11,7 +11,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
-    charter::{CharterText, Enrolment, Governance, Machine, PeopleChange, Person, Role},
+    charter::{Enrolment, Machine, PeopleChange, Person, Role},
     clearance::Check,
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
@@ -23,13 +23,17 @@ use strongroom_domain::{
     statement,
     wallet::{AddressDerived, Tier},
 };
-use strongroom_eventlog::{KeyName, LogKeys};
+use strongroom_domain_testkit::{
+    checkpoints::log_keys,
+    genesis::{charter_for, genesis_command, person, policy_for, quorum, rule},
+    names::{ADA, key_of, label, public},
+};
+use strongroom_eventlog::LogKeys;
 use uuid::Uuid;
 
 use crate::{
     chain::script,
     contracts::{CONTRACTS, TOKENS, admitted},
-    founding::{self, board, label, public, rule},
     heist::{Heist, Past, StolenPart, Storyline},
     judge::HouseRules,
     log::LogEnd,
@@ -138,11 +142,8 @@ pub(crate) struct Cast {
 }
 
 fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
-    let owner = |id: u8| KeyOwner {
-        id: PersonId(Uuid::from_u128(id.into())),
-        key: SigningKey::from_bytes(&[id; 32]),
-    };
-    ids.map(owner).collect()
+    let owner = |id| KeyOwner { id: PersonId(id), key: key_of(id) };
+    ids.map(|id| owner(Uuid::from_u128(id.into()))).collect()
 }
 
 pub(crate) const fn client_of(account: AccountId) -> ClientId {
@@ -171,7 +172,6 @@ pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) ->
 impl Cast {
     fn new(layout: Layout, signers: Vec<SignerId>) -> Self {
         let log = LogId(Uuid::from_u128(0x106));
-        let origin = KeyName::new(&format!("strongroom/{log}")).unwrap();
         let payee = |number: u8| {
             let key = k256::ecdsa::SigningKey::from_slice(&[number; 32]).unwrap();
             strongroom_chains::address_of(
@@ -183,7 +183,7 @@ impl Cast {
         Self {
             layout,
             log,
-            log_keys: LogKeys::from_seeds(&origin, &[1; 32], &[2; 32]).unwrap(),
+            log_keys: log_keys(log, 0),
             signers,
             people: key_owners(0x10..0x14),
             programs: key_owners(if layout.safeguards.contains(&Safeguard::Programs) {
@@ -237,8 +237,8 @@ impl Cast {
         let mut policy = Policy {
             version,
             proposal_lifetime_s: LIFETIME_S,
-            bookings: board(2),
-            ..founding::policy([(asset, FEE_CAP)])
+            bookings: quorum(2, "board"),
+            ..policy_for(Vec::new(), [(asset, FEE_CAP)])
         };
         for (number, address) in self.payees.iter().take(if widened { 3 } else { 2 }).enumerate() {
             policy.destinations.push(Destination {
@@ -291,7 +291,10 @@ impl Cast {
         let rules = [
             (Safeguard::Limit, rule(&id("limited"), limit)),
             (Safeguard::Delay, if_large(rule(&id("delayed"), Delay { seconds: DELAY_S }))),
-            (Safeguard::Programs, if_large(rule(&id("board"), Approvals { require: board(2) }))),
+            (
+                Safeguard::Programs,
+                if_large(rule(&id("board"), Approvals { require: quorum(2, "board") })),
+            ),
         ];
         rules.into_iter().filter_map(|(safeguard, rule)| self.has(safeguard).then_some(rule))
     }
@@ -357,30 +360,23 @@ impl Cast {
     }
 
     fn founding(&self, signers: Vec<Enrolment>) -> Command {
-        let approver = |owner: &KeyOwner| founding::approver(owner.id, &owner.key);
-        let mut people: Vec<_> = self.people.iter().map(approver).collect();
+        let approver = |owner: &KeyOwner, group| person(owner.id, &[Role::Approver], &[group]);
+        let mut people: Vec<_> = self.people.iter().map(|owner| approver(owner, "board")).collect();
         people[3].groups.clear();
-        let program =
-            |owner| Person { groups: [label("programs")].into(), program: true, ..approver(owner) };
+        let program = |owner| Person { program: true, ..approver(owner, "programs") };
         people.extend(self.programs.iter().map(program));
-        people.push(founding::person(MAKER, Role::Initiator));
-        people.push(Person {
-            roles: [Role::Officer, Role::Compliance].into(),
-            ..founding::person(OFFICER, Role::Officer)
-        });
-        let verifier = self.log_keys.verifier();
-        let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
-        let charter = CharterText {
-            log_key,
-            log_key_ml_dsa_44,
-            governance: Governance {
-                compliance: board(2),
-                policy_delay_s: POLICY_DELAY_S,
-                ..founding::governance(2)
-            },
-            ..founding::charter(self.log, people, signers, self.policy(1, false))
-        };
-        founding::founded(charter, self.people.iter().map(|owner| (owner.id, &owner.key)))
+        let mut officer = person(OFFICER, &[Role::Officer], &[]);
+        officer.roles.insert(Role::Compliance);
+        people.extend([
+            person(MAKER, &[Role::Initiator], &[]),
+            officer,
+            person(ADA, &[Role::Administrator], &[]),
+        ]);
+        let mut charter = charter_for(self.log, signers, self.policy(1, false));
+        charter.people = people;
+        charter.governance.compliance = quorum(2, "board");
+        charter.governance.policy_delay_s = POLICY_DELAY_S;
+        genesis_command(charter)
     }
 }
 

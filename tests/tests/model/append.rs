@@ -15,8 +15,9 @@ use strongroom_domain::transfer::{
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
-    Amount, Bytes, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, decide,
+    Amount, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, decide,
 };
+use strongroom_domain_testkit::builders;
 
 /// An append in a small form that can be used as a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -281,8 +282,7 @@ fn fail(transfer: u8, abstained: Set) -> Command {
 }
 
 fn abstention(signer: u8, transfer: u8) -> Abstention {
-    let signature: Bytes = cast::abstention(signer, transfer);
-    Abstention { signer: cast::signer(signer), signature }
+    builders::abstention(cast::LOG, cast::transfer(transfer), cast::signer(signer))
 }
 
 /// The signers of all attempts of a transfer.

@@ -17,7 +17,7 @@ use strongroom_commands::transfer::{
 use strongroom_domain::protocol::Reply;
 use strongroom_domain::transfer::Transfer;
 use strongroom_domain::{Refusal, Rule, SignerId};
-use strongroom_fixtures::repetitions::part_or_all;
+use strongroom_domain_testkit::repetitions::part_or_all;
 
 /// The only transfer.
 pub(crate) const ONLY_TRANSFER: u8 = 0;

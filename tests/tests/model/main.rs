@@ -28,7 +28,7 @@ use server::Bounds;
 use stateright::{Checker, HasDiscoveries, Model};
 use std::fmt::Debug;
 use std::hash::Hash;
-use strongroom_fixtures::repetitions::part_or_all;
+use strongroom_domain_testkit::repetitions::part_or_all;
 
 /// One transfer. People also decline and cancel, and the server tries other UTXOs and destinations.
 const TRICKED: Bounds = Bounds {

@@ -7,7 +7,7 @@ use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignatureKind, SignerId,
     Timestamp, TransferId, WalletId,
-    charter::Enrolment,
+    charter::{Enrolment, Role},
     deposit::DepositSeen,
     key::{CeremonyPlan, Custody, Protocol},
     next_path,
@@ -53,6 +53,10 @@ pub trait BusExt {
     async fn initialize_with(&self, signers: Vec<Enrolment>, policy: Policy) {
         let mut charter = charter_for(LogId(Uuid::now_v7()), signers, policy);
         charter.people.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
+        // The quorum needs both approvers, so neither may be an initiator.
+        for user in charter.people.iter_mut().filter(|user| user.id != MAKER) {
+            user.roles.remove(&Role::Initiator);
+        }
         self.run(genesis_command(charter)).await;
     }
 

@@ -56,8 +56,10 @@ pub(crate) fn proposal(number: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x200 + u128::from(number)))
 }
 
+/// A member of the group, or from [`APPROVERS`] on, an ID that is not enrolled.
 pub(crate) fn approver(number: u8) -> PersonId {
-    [ANN, BEN, CAT][usize::from(number)]
+    let outsider = PersonId(Uuid::from_u128(0x400 + u128::from(number)));
+    [ANN, BEN, CAT].get(usize::from(number)).copied().unwrap_or(outsider)
 }
 
 /// The maker of the proposal with this number (see [`proposal`]). A member of the group requests the second transfer,

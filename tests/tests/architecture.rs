@@ -318,8 +318,9 @@ fn included_files_point_downward() {
     let mut upward = Vec::new();
     for file in rust_files() {
         let text = std::fs::read_to_string(&file).unwrap();
-        let includes =
-            text.lines().filter_map(|line| line.strip_prefix("#[path = \"")?.strip_suffix("\"]"));
+        let includes = text
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("#[path = \"")?.strip_suffix("\"]"));
         for include in includes {
             let target = file.with_file_name(include).canonicalize().unwrap();
             if layer(&target) < layer(&file) {
@@ -328,6 +329,22 @@ fn included_files_point_downward() {
         }
     }
     assert!(upward.is_empty(), "these includes point upward in LAYERS: {upward:#?}");
+}
+
+/// Testkits have keys that anyone can derive. The sandbox is exempt, because it runs only local test networks.
+#[test]
+fn no_product_crate_links_a_testkit() {
+    let metadata = metadata();
+    let edges = normal_edges(&metadata);
+    let packages = metadata["packages"].as_array().unwrap();
+    for package in packages.iter().filter(|package| package["source"].is_null()) {
+        let name = package["name"].as_str().unwrap();
+        let directory = LAYERS[layer(package["manifest_path"].as_str().unwrap())];
+        if !name.ends_with("-testkit") && !["tests", "sandbox"].contains(&directory) {
+            let testkit = links(&edges, name).into_iter().find(|other| other.ends_with("-testkit"));
+            assert_eq!(testkit, None, "{name} links a testkit: make it a dev-dependency");
+        }
+    }
 }
 
 #[test]

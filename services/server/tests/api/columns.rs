@@ -1,5 +1,7 @@
 //! Finds misspelled column names. `Row::text` and its siblings return an empty value for a column that doesn't exist, so
 //! a typo or a missed rename would otherwise only show as a blank cell on a page that no test opens.
+//!
+//! Names are compared with the columns of all projections together, so reading a column from the wrong projection passes.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
@@ -7,17 +9,29 @@ use regex_automata::meta::Regex;
 use serde_json::Value;
 
 /// The code and templates that read rows of projections.
-const READERS: [&str; 6] = [
+const READERS: [&str; 7] = [
     "api/src/application",
     "api/src/rest/reports",
     "console/src/*.rs",
     "console/templates",
     "projections/src/reports",
     "replay/src/command",
+    "services/server/src/traces.rs",
 ];
 
 /// Keys that these files read from JSON other than rows, and that the OpenAPI document doesn't name.
-const OTHER_KEYS: [&str; 4] = ["codes", "description", "freezes", "transfer"];
+const OTHER_KEYS: [(&str, &str); 4] = [
+    ("approvals.rs", "transfer"),
+    ("freezes.rs", "freezes"),
+    ("operation.rs", "description"),
+    ("visits.rs", "codes"),
+];
+
+/// Calls with a column as their first argument, and the console's cell formatters, which take it after the row.
+const ACCESSORS: [&str; 2] = [
+    r#"\.(?:get|read|rows|set|text|texts)(?:::<[^(]*>)?\(\s*"(\w+)""#,
+    r#"\.(?:ago|time|exact_time|list_amount|full_amount|current_value)\([^()"]*"(\w+)""#,
+];
 
 /// Adds the property names of all schemas in `value`. They include every column, and the fields inside JSON columns.
 fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
@@ -32,10 +46,9 @@ fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
 
 #[test]
 fn every_column_that_code_reads_exists() {
-    let mut known = BTreeSet::from(OTHER_KEYS.map(str::to_owned));
+    let mut known = BTreeSet::new();
     add_properties(&serde_json::to_value(strongroom_api::rest::document()).unwrap(), &mut known);
-    let accessor =
-        Regex::new(r#"\.(?:get|read|rows|set|text|texts)(?:::<[^(]*>)?\(\s*"(\w+)""#).unwrap();
+    let accessor = Regex::new_many(&ACCESSORS).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut unknown = Vec::new();
     for reader in READERS {
@@ -46,7 +59,9 @@ fn every_column_that_code_reads_exists() {
             let source = fs::read_to_string(root.join(file)).unwrap();
             for call in accessor.captures_iter(&source) {
                 let name = &source[call.get_group(1).unwrap().range()];
-                if !known.contains(name) {
+                let is_other_key =
+                    OTHER_KEYS.iter().any(|(reader, key)| file.ends_with(reader) && *key == name);
+                if !known.contains(name) && !is_other_key {
                     unknown.push(format!("{file}: {name}"));
                 }
             }

@@ -13,7 +13,7 @@ use crate::{
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, Rule, State, Timestamp,
-    TokenId, Tokens, TransferId, WalletId,
+    TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, Custody, Protocol},
     transfer::TransferRequest,
@@ -282,7 +282,7 @@ pub struct Decoded {
     /// The messages to sign.
     pub sign: Vec<SigningPayload>,
     /// The transaction's id on the network, unless signatures will change it.
-    pub id: Option<String>,
+    pub id: Option<Txid>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -304,9 +304,7 @@ impl fmt::Display for Payment {
 pub struct SignedTx {
     /// The bytes to broadcast: BIP 144 on Bitcoin, EIP-2718 on Ethereum.
     pub raw: Bytes,
-    /// The transaction's id as the log writes it: 64 lower-case hex digits, or what the network's
-    /// tools print.
-    pub id: String,
+    pub id: Txid,
 }
 
 /// Why Strongroom would not make or sign a transaction, or why a network has no family.

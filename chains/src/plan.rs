@@ -5,7 +5,7 @@ use crate::{Context, Family, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Network, Refusal, Rule, Spends, State, Sums, Tokens,
+    AddressPath, Amount, Bytes, Network, Refusal, Rule, Spends, State, Sums, Tokens, Txid,
     call::Function,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
@@ -126,7 +126,7 @@ pub struct Payer {
     /// The payment must spend an output of each of these transactions, because they cancelled
     /// earlier payments of its account. If the server only pretended a cancellation, this payment is
     /// invalid, and nobody is paid twice.
-    pub spend_next: BTreeSet<String>,
+    pub spend_next: BTreeSet<Txid>,
 }
 
 impl Payer {
@@ -155,7 +155,7 @@ impl Payer {
             total: takes.map(|asset| (asset, total(asset))).collect(),
             funds,
             tokens: state.charter.in_force()?.policy.tokens.clone(),
-            spend_next: spend_next.into_iter().map(str::to_owned).collect(),
+            spend_next: spend_next.into_iter().cloned().collect(),
         })
     }
 
@@ -195,7 +195,7 @@ pub(crate) struct Utxos<'a> {
     /// Final, and not reserved by a transfer.
     pub(crate) free: Vec<Coin>,
     /// [`Payer::spend_next`]. Empty for internal moves that nobody approves.
-    needed: Vec<&'a str>,
+    needed: Vec<&'a Txid>,
 }
 
 impl<'a> Utxos<'a> {
@@ -203,13 +203,13 @@ impl<'a> Utxos<'a> {
         let free = payer.funds.coins()?.free.values().cloned().collect();
         // An internal move that nobody approves spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());
-        Ok(Self { free, needed: needed.map(String::as_str).collect() })
+        Ok(Self { free, needed: needed.collect() })
     }
 
     /// Returns one free output of each transaction in `needed`.
     pub(crate) fn needed_coins(&self) -> Result<Vec<Coin>, PlanError> {
-        let free_output = |id: &&str| {
-            let coin = self.free.iter().find(|coin| *coin.outpoint.txid == **id).cloned();
+        let free_output = |id: &&Txid| {
+            let coin = self.free.iter().find(|coin| coin.outpoint.txid == **id).cloned();
             coin.ok_or_else(|| {
                 PlanError::not_yet(format!(
                     "an earlier payment of this account was cancelled, so this one spends an output of {id}: \

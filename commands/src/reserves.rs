@@ -394,7 +394,7 @@ mod tests {
             let coins = Balance { chain: Amount::new(901), missing: Some(nothing) };
             let tokens = Balance { chain: Amount::new(40), missing };
             let balances = [((wallet, eth), coins), ((wallet, usdc), tokens)].into();
-            let block = Some(BlockRef { height: 9, hash: "09".repeat(32) });
+            let block = Some(BlockRef { height: 9, hash: "09".repeat(32).into() });
             let at = Timestamp::default();
             let balances = Arc::new(balances);
             counted(

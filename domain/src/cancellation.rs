@@ -11,7 +11,7 @@
 //! unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, Intent, Refusal, Rule, State, WalletId, decision,
+    AccountId, Amount, Asset, Intent, Refusal, Rule, State, Txid, WalletId, decision,
     observation::{ChainFact, Observations},
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{Coin, OutPoint, Wallet, tokens_in},
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// For each account, the transactions whose outputs its next payment must spend. If another
 /// account's payment spends them, that payment's transaction takes their place.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Cancellations(BTreeMap<AccountId, BTreeMap<String, Returned>>);
+pub struct Cancellations(BTreeMap<AccountId, BTreeMap<Txid, Returned>>);
 
 /// Outputs of ours that an account must spend next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -35,10 +35,10 @@ struct Returned {
 
 /// A transaction of the Bitcoin family that the server reported as final.
 struct FinalTransaction<'a> {
-    transaction: &'a str,
+    transaction: &'a Txid,
     /// The transactions whose outputs it spent. Also the transfer's other signed transactions,
     /// because this one takes their place if a reorganisation undid them.
-    spent: BTreeSet<&'a str>,
+    spent: BTreeSet<&'a Txid>,
     /// The wallet that has its outputs. `None` if none are ours.
     wallet: Option<WalletId>,
     /// Only a batch has more than one.
@@ -92,8 +92,8 @@ impl<'a> FinalTransaction<'a> {
             None => (change_wallet, paid, Amount::ZERO),
         };
         let was_paid = attempts.undone.is_some() && request.internal.is_none();
-        let signed = attempts.complete.values().map(|attempt| attempt.signed.transaction.as_str());
-        let spent = coins.keys().map(|outpoint| &*outpoint.txid);
+        let signed = attempts.complete.values().map(|attempt| &attempt.signed.transaction);
+        let spent = coins.keys().map(|outpoint| &outpoint.txid);
         let outcome = AccountOutcome {
             // A token's amounts can't be compared with fees.
             fee_cap: if asset.is_native() { fee_cap } else { Amount::ZERO },
@@ -156,7 +156,7 @@ impl Cancellations {
         self.0.retain(|account, returned_by| {
             let mut amount = Amount::ZERO;
             returned_by.retain(|transaction, before| {
-                let is_spent = new.spent.contains(transaction.as_str());
+                let is_spent = new.spent.contains(transaction);
                 if is_spent {
                     amount = amount.saturating_add(before.amount);
                 }
@@ -171,17 +171,17 @@ impl Cancellations {
                 amount = left.unwrap_or_default().max(outcome.returned);
             }
             if let Some(wallet) = new.wallet.filter(|_| !amount.is_zero()) {
-                returned_by.insert(new.transaction.to_owned(), Returned { wallet, amount });
+                returned_by.insert(new.transaction.clone(), Returned { wallet, amount });
             }
             !returned_by.is_empty()
         });
     }
 
     /// The transactions whose outputs the account's next payment from this wallet must spend.
-    pub fn spent_next(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&str> {
+    pub fn spent_next(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
         let returned_by = self.0.get(&account).into_iter().flatten();
         let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);
-        in_wallet.map(|(transaction, _)| transaction.as_str()).collect()
+        in_wallet.map(|(transaction, _)| transaction).collect()
     }
 }
 
@@ -221,7 +221,7 @@ pub(crate) fn check_coins(
     }
     let Intent { account, wallet, .. } = request.intent;
     let needed = state.cancellations.spent_next(account, wallet);
-    let missing = |id: &&str| !coins.iter().any(|coin| *coin.txid == **id);
+    let missing = |id: &&Txid| !coins.iter().any(|coin| coin.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
     let reason = format!(
         "an earlier payment of this account was cancelled: spend an output of {id}, so that this \

@@ -675,7 +675,7 @@ impl State {
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
         {
-            self.moved.insert(DepositId::of(intent.network(), transaction));
+            self.moved.insert(DepositId::of(intent.network(), transaction.as_str()));
         }
     }
 
@@ -693,7 +693,7 @@ impl State {
             && !request.is_batch()
             && self.is_own_address(network, &request.intent.destination)
         {
-            let id = DepositId::of(network, transaction);
+            let id = DepositId::of(network, transaction.as_str());
             self.own_payments.insert(id);
             self.closed.add(ClosedItem::OwnPayment(id), time);
         }
@@ -756,7 +756,9 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
     } else {
         None
     };
-    let ids = complete.values().map(|attempt| DepositId::of(network, &attempt.signed.transaction));
+    let ids = complete
+        .values()
+        .map(|attempt| DepositId::of(network, attempt.signed.transaction.as_str()));
     ids.map(|id| ClosedItem::Deposit { id, block }).collect()
 }
 

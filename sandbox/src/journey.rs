@@ -628,7 +628,7 @@ impl Deployment {
             }
             FundsModel::Outputs => Box::new(self.networks.utxo(network).client()),
         };
-        let status = runtime.block_on(node.status(transaction, 0));
+        let status = runtime.block_on(node.status(&transaction.into(), 0));
         matches!(status.expect("the node answers"), TransactionStatus::InBlock(_))
     }
 

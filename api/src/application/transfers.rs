@@ -407,7 +407,7 @@ struct ExcludedBy {
 impl From<ExcludedBy> for ForeignTransaction {
     fn from(ExcludedBy { transaction, utxos, next_nonce }: ExcludedBy) -> Self {
         let digits = transaction.strip_prefix("0x").unwrap_or(&transaction);
-        Self { transaction: digits.to_lowercase(), utxos, next_nonce }
+        Self { transaction: digits.to_lowercase().into(), utxos, next_nonce }
     }
 }
 

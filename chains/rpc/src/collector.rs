@@ -4,7 +4,7 @@ use crate::{Arrival, Block, IsOurs};
 use std::collections::BTreeSet;
 use strongroom_chains::Payment;
 use strongroom_domain::{
-    Address, Network, Tokens,
+    Address, BlockHash, Network, Tokens,
     deposit::{BlockRef, Origin},
 };
 
@@ -28,7 +28,7 @@ impl<'a> PaymentCollector<'a> {
         self.arrivals.push(Arrival { to, asset, amount, origin: Origin::Payment, place, senders });
     }
 
-    pub(crate) fn into_block(self, at: BlockRef, previous: Option<String>) -> Block {
+    pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> Block {
         Block { at, previous, arrivals: self.arrivals, ignored: self.ignored }
     }
 }

@@ -3,18 +3,19 @@
 
 use serde::Deserialize;
 
-/// The hash of a block or transaction.
+/// A 32-byte hash in a response, normalized. `T` is what it identifies: a `Txid`, a `BlockHash`, or a plain string for
+/// a log topic.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
-pub(crate) struct Hash(pub(crate) String);
+#[serde(try_from = "String", bound = "T: From<String>")]
+pub(crate) struct Hash<T = String>(pub(crate) T);
 
-impl TryFrom<String> for Hash {
+impl<T: From<String>> TryFrom<String> for Hash<T> {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
         let digits = text.strip_prefix("0x").unwrap_or(&text);
         if digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            Ok(Self(digits.to_ascii_lowercase()))
+            Ok(Self(digits.to_ascii_lowercase().into()))
         } else {
             Err(format!("expected a hash of 64 hexadecimal digits, not '{digits:.80}'"))
         }

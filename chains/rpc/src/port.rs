@@ -8,7 +8,8 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payment, Quote, SignedTx};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Intent, PaymentRequest, Spends, Sums, Timestamp, Token, Tokens,
+    Address, Amount, Asset, BlockHash, Bytes, Intent, PaymentRequest, Spends, Sums, Timestamp,
+    Token, Tokens, Txid,
     deposit::{BlockRef, Origin},
     wallet::{OutPoint, SingleUse},
 };
@@ -37,11 +38,11 @@ pub trait ChainNode: Any + Send + Sync {
     ///
     /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
     /// skip a block that [`ChainNode::block`] can't read.
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>>;
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>>;
 
     /// Like [`ChainNode::block_hash`], but if the node can't even return this block's header, takes the parent hash
     /// of the next block. Returns the original error if that block isn't available either.
-    fn resolve_block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn resolve_block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(async move {
             let error = match self.block_hash(height).await {
                 Ok(hash) => return Ok(hash),
@@ -106,7 +107,7 @@ pub trait ChainNode: Any + Send + Sync {
     fn tokens_taken<'a>(
         &'a self,
         _caller: &'a Address,
-        _id: &'a str,
+        _id: &'a Txid,
         _block: &'a BlockRef,
         _tokens: &'a Tokens,
     ) -> Answer<'a, Option<Sums>> {
@@ -130,10 +131,10 @@ pub trait ChainNode: Any + Send + Sync {
     /// The status of a transaction. `since` is the height of the tip when the transaction was first
     /// submitted or seen, or a lower one. On Bitcoin nodes without a transaction index, blocks are
     /// searched from the tip down to 100 blocks below `since`.
-    fn status<'a>(&'a self, id: &'a str, since: u64) -> Answer<'a, TransactionStatus>;
+    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> Answer<'a, TransactionStatus>;
 
     /// What a transaction in the memory pool waits for, if that isn't a block.
-    fn waits_for<'a>(&'a self, _id: &'a str) -> Answer<'a, Option<Delay>> {
+    fn waits_for<'a>(&'a self, _id: &'a Txid) -> Answer<'a, Option<Delay>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -221,7 +222,7 @@ pub struct Delay {
 pub struct Block {
     pub at: BlockRef,
     /// `None` for the genesis block.
-    pub previous: Option<String>,
+    pub previous: Option<BlockHash>,
     pub arrivals: Vec<Arrival>,
     /// Contracts that logged a payment to us in a token that the policy doesn't allow.
     pub ignored: BTreeSet<Address>,

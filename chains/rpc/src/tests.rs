@@ -363,7 +363,7 @@ async fn a_slot_has_no_block_only_if_the_next_block_says_so() {
             ("getBlock", skipped),
         ];
         let result = block_5(Network::SOLANA, answers).await;
-        assert_eq!(result.is_ok_and(|block| block.unwrap().at.hash == "a"), is_skipped);
+        assert_eq!(result.is_ok_and(|block| block.unwrap().at.hash.as_str() == "a"), is_skipped);
     }
 }
 

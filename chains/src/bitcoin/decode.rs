@@ -6,7 +6,7 @@ use crate::{Decoded, Payment, SigningPayload};
 use bitcoin::{Transaction, TxOut};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Amount, Branch,
+    AddressPath, Amount, Branch, Txid,
     wallet::{OutPoint, SingleUse},
 };
 
@@ -78,7 +78,7 @@ fn outputs(
 ) -> Result<(Vec<Payment>, BTreeMap<SingleUse, Amount>), DecodeError> {
     let mut payments = Vec::new();
     let mut change = BTreeMap::new();
-    let txid = transaction.compute_txid().to_string();
+    let txid = Txid::from(transaction.compute_txid().to_string());
     // The index is a `usize` in errors, and a `u32` in outpoints.
     for ((output, vout), paid) in (0..).zip(0..).zip(&transaction.output) {
         let to = Destination::from_script(&paid.script_pubkey)
@@ -88,7 +88,7 @@ fn outputs(
             let asset = chain.network.native_asset();
             payments.push(Payment { asset, to, amount: amount(paid) });
         } else if change.is_empty() {
-            let outpoint = OutPoint { txid: txid.as_str().into(), vout };
+            let outpoint = OutPoint { txid: txid.clone(), vout };
             change.insert(SingleUse::Output(outpoint), amount(paid));
         } else {
             return Err(DecodeError::SecondChange { output });

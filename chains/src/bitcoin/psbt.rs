@@ -10,7 +10,7 @@ use bitcoin::{
     Amount as Sats, Psbt, Sequence, Transaction, TxOut, absolute::LockTime, transaction::Version,
 };
 use std::collections::BTreeSet;
-use strongroom_domain::{Bytes, wallet::OutPoint};
+use strongroom_domain::{Bytes, Txid, wallet::OutPoint};
 
 /// More than any transaction that nodes relay.
 const MAX_BYTES: usize = 1_000_000;
@@ -94,8 +94,8 @@ impl UnsignedTx {
     }
 
     /// The transaction's id. Signatures don't change it (BIP 141), except on Bitcoin Cash.
-    pub fn id(&self) -> String {
-        self.psbt.unsigned_tx.compute_txid().to_string()
+    pub fn id(&self) -> Txid {
+        self.psbt.unsigned_tx.compute_txid().to_string().into()
     }
 
     /// The UTXOs that the transaction spends, in the order of its inputs.

@@ -221,7 +221,7 @@ pub fn child<K: Into<Lock>>(
         return Err(no_change(0, 1));
     };
     let vout = u32::try_from(change_index).map_err(|_| BidError::OutOfRange)?;
-    let outpoint = OutPoint { txid: parent.id().into(), vout };
+    let outpoint = OutPoint { txid: parent.id(), vout };
     let coin = Coin::new(outpoint, Amount::new(value.to_sat().into()), path);
     let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(BidError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));

@@ -13,14 +13,14 @@ use bitcoin::{
     sighash::{Prevouts, SighashCache, TapSighashType},
 };
 use strongroom_domain::{
-    Address, Amount, Branch, Bytes,
+    Address, Amount, Branch, Bytes, Txid,
     wallet::{Coin, Holding, OutPoint},
 };
 
 /// The inputs and outputs of a signed transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedView {
-    pub id: String,
+    pub id: Txid,
     /// In the order of the inputs.
     pub spends: Vec<OutPoint>,
     /// In the order of the outputs. The address is `None` for a non-standard script.
@@ -43,7 +43,7 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
         .output
         .iter()
         .map(|paid| (address(&paid.script_pubkey), amount(paid.value.to_sat())));
-    let id = transaction.compute_txid().to_string();
+    let id = transaction.compute_txid().to_string().into();
     Ok(SignedView { id, spends: spends.collect(), pays: pays.collect() })
 }
 
@@ -52,7 +52,7 @@ pub(super) fn change(holding: &Holding, raw: &Bytes) -> Result<Vec<Coin>, Transa
     let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = holding.addresses.get(&address?)?.path;
-        let outpoint = OutPoint { txid: signed.id.as_str().into(), vout };
+        let outpoint = OutPoint { txid: signed.id.clone(), vout };
         matches!(path.branch, Branch::Change).then_some(Coin::new(outpoint, amount, path))
     };
     Ok((0..).zip(signed.pays).filter_map(coin).collect())
@@ -166,6 +166,6 @@ impl UnsignedTx {
 
 impl From<&Transaction> for SignedTx {
     fn from(signed: &Transaction) -> Self {
-        Self { id: signed.compute_txid().to_string(), raw: encode::serialize(signed).into() }
+        Self { id: signed.compute_txid().to_string().into(), raw: encode::serialize(signed).into() }
     }
 }

@@ -25,9 +25,9 @@ use crate::{
     bitcoin::CHANGE,
     family::{bad, check_count},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, Sums, TokenId,
+    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, Sums, TokenId, Txid,
     key::Protocol,
     wallet::{Coin, OutPoint, SingleUse, Tier},
 };
@@ -110,7 +110,7 @@ impl Family for Cardano {
             takes: takes.collect(),
             expires,
             sign: sign(context, &spent, &transaction)?,
-            id: Some(hex::encode(transaction.id()?)),
+            id: Some(hex::encode(transaction.id()?).into()),
             ..Decoded::default()
         })
     }
@@ -130,7 +130,7 @@ impl Family for Cardano {
         if !transaction.keys.iter().zip(signatures).all(is_valid) {
             return Err(bad("a signature does not verify under the key of the address that pays"));
         }
-        Ok(SignedTx { id: hex::encode(id), raw: transaction.encode(signatures)?.into() })
+        Ok(SignedTx { id: hex::encode(id).into(), raw: transaction.encode(signatures)?.into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
@@ -146,7 +146,7 @@ impl Family for Cardano {
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
         let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
         let own = address::parse(network, own.as_str()).map_err(bad)?;
-        let txid: Arc<str> = hex::encode(transaction.id()?).into();
+        let txid: Txid = hex::encode(transaction.id()?).into();
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
         let coin = |(vout, output): (u32, &Output)| {
             let outpoint = OutPoint { txid: txid.clone(), vout };

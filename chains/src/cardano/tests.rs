@@ -17,7 +17,7 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, Rule, Spends, Sums,
+    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, Rule, Spends, Sums, Txid,
     key::Protocol,
     wallet::{Coin, Created, OutPoint, Tier, UtxoAdded, Wallet},
 };
@@ -101,7 +101,7 @@ struct Vectors {
 struct Vector {
     name: String,
     outputs: Vec<Paid>,
-    id: String,
+    id: Txid,
     unsigned: Bytes,
     raw: Bytes,
 }
@@ -153,7 +153,7 @@ fn transactions_match_those_of_cardanos_library() {
         };
         assert_eq!(Bytes(transaction.unsigned().unwrap()), unsigned, "{name}");
         assert_eq!(Transaction::parse(unsigned.as_slice()), Ok(transaction.clone()), "{name}");
-        assert_eq!(hex::encode(transaction.id().unwrap()), id, "{name}");
+        assert_eq!(hex::encode(transaction.id().unwrap()), id.as_str(), "{name}");
         let signature = secret().sign(&transaction.id().unwrap()).to_bytes();
         let signed = Cardano.assemble(sender, &unsigned, &[signature]).unwrap();
         assert_eq!((&signed.raw, &signed.id), (&raw, &id), "{name}");

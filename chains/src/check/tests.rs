@@ -26,7 +26,7 @@ use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
     Address, AddressPath, Aggregate as _, Amount, Asset, Branch, Bytes, FundsModel, Intent,
-    Network, Refusal, Rule, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId,
+    Network, Refusal, Rule, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId, Txid,
     key::{ActiveKey, CeremonyPlan, Proof, Protocol},
     transfer::{
         AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, Move, MoveRequested,
@@ -356,7 +356,7 @@ impl ApprovedWithdrawal {
     fn sign(&mut self) {
         let attempt = self.transfer.attempts().unwrap().current.attempt;
         let raw = Bytes::default();
-        let transaction = String::new();
+        let transaction = "".into();
         self.record(AttemptSigned { attempt, raw, transaction });
     }
 
@@ -366,7 +366,7 @@ impl ApprovedWithdrawal {
         self.judge(payment.clone()).unwrap();
         let signed = ::bitcoin::Psbt::deserialize(payment.as_slice()).unwrap().unsigned_tx;
         let raw = ::bitcoin::consensus::encode::serialize(&signed).into();
-        let transaction = signed.compute_txid().to_string();
+        let transaction = signed.compute_txid().to_string().into();
         self.record(AttemptSigned { attempt: 1, raw, transaction });
         signed
     }
@@ -1031,7 +1031,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
         assert_eq!(complete(&withdrawal, 2), Err(Rule::SignerIntentMismatch));
         for wrong in [
             AttemptSigned { raw: Bytes::default(), ..signed.clone() },
-            AttemptSigned { transaction: String::new(), ..signed },
+            AttemptSigned { transaction: "".into(), ..signed },
         ] {
             withdrawal.transfer = before.clone();
             withdrawal.record(wrong);
@@ -1044,10 +1044,10 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
 fn only_what_the_signed_transaction_returns_is_change() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
     let signed = withdrawal.record_payment();
-    let transaction = signed.compute_txid().to_string();
+    let transaction = Txid::from(signed.compute_txid().to_string());
     let output = |vout: u32| {
         let amount = signed.output[vout as usize].value.to_sat();
-        let outpoint = OutPoint { txid: transaction.as_str().into(), vout };
+        let outpoint = OutPoint { txid: transaction.clone(), vout };
         Coin::new(outpoint, sats(amount), CHANGE)
     };
     let first = output(0);

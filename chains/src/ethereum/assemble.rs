@@ -11,7 +11,7 @@ use bitcoin::secp256k1::{
     Message, PublicKey,
     ecdsa::{RecoverableSignature, RecoveryId, Signature},
 };
-use strongroom_domain::{Address, Bytes};
+use strongroom_domain::{Address, Bytes, Txid};
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AssembleError {
@@ -30,7 +30,7 @@ pub enum AssembleError {
 /// A signed payment and its sender.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedView {
-    pub id: String,
+    pub id: Txid,
     /// The owner of the signature.
     pub sender: Address,
     pub unsigned: UnsignedTx,
@@ -45,7 +45,7 @@ impl UnsignedTx {
     ) -> Result<SignedTx, AssembleError> {
         let signature = with_parity(key, &self.signing_hash(), signature)?;
         let raw = self.payment.encode_signed(&signature);
-        Ok(SignedTx { id: hex::encode(keccak256(&raw)), raw: raw.into() })
+        Ok(SignedTx { id: hex::encode(keccak256(&raw)).into(), raw: raw.into() })
     }
 
     /// Checks that `raw` is this transaction, signed by `key`. It has the parity bit, so only one key must be recovered.
@@ -62,7 +62,7 @@ impl UnsignedTx {
         if self.payment.encode_signed(&signature) != raw.as_slice() {
             return Err(AssembleError::NotThisTransaction);
         }
-        Ok(SignedTx { id: hex::encode(keccak256(raw.as_slice())), raw: raw.clone() })
+        Ok(SignedTx { id: hex::encode(keccak256(raw.as_slice())).into(), raw: raw.clone() })
     }
 }
 
@@ -89,7 +89,7 @@ pub fn decode_signed(chain: Chain, raw: &[u8]) -> Result<SignedView, DecodeError
     let unsigned = UnsignedTx::of(chain, payment)?;
     let sender = sender(&unsigned.signing_hash(), &signature)
         .ok_or_else(|| malformed("no account could have made its signature"))?;
-    Ok(SignedView { id: hex::encode(keccak256(raw)), sender, unsigned })
+    Ok(SignedView { id: hex::encode(keccak256(raw)).into(), sender, unsigned })
 }
 
 /// The account that made a signature.

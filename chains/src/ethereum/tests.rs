@@ -15,7 +15,7 @@ use alloy_rlp::Decodable as _;
 use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
-use strongroom_domain::{Amount, Intent, Network};
+use strongroom_domain::{Amount, Intent, Network, Txid};
 
 const TO: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 
@@ -105,7 +105,7 @@ struct Vector {
     r: String,
     s: String,
     raw: String,
-    id: String,
+    id: Txid,
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! anybody can verify that it was made, or the Bitcoin transaction.
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Address, Amount, Timestamp, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, BlockHash, Timestamp, deposit::BlockRef};
 
 /// Returned by `GET /status`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,14 +34,14 @@ pub struct Status {
 pub struct Event {
     pub at: BlockRef,
     /// The hash of the event before.
-    pub previous: String,
+    pub previous: BlockHash,
     /// `None` if an order is done.
     pub arrival: Option<Arrival>,
 }
 
 /// Event 0, before which nothing has happened.
 pub fn beginning() -> BlockRef {
-    BlockRef { height: 0, hash: "0".repeat(64) }
+    BlockRef { height: 0, hash: "0".repeat(64).into() }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -151,7 +151,7 @@ impl Family for Lightning {
                 path: ed25519::path_of(context.from),
                 message: order::message(unsigned.as_slice()),
             }],
-            id: Some(order::id(unsigned.as_slice())),
+            id: Some(order::id(unsigned.as_slice()).into()),
             ..Decoded::default()
         })
     }
@@ -165,7 +165,7 @@ impl Family for Lightning {
         let [signature] = signatures else { return Err(bad("an order has one signature")) };
         let raw = [signature.as_slice(), unsigned.as_slice()].concat();
         let id = SignedOrder::read(&sender.ed25519_key().map_err(bad)?, &raw)?.id;
-        Ok(SignedTx { raw: raw.into(), id })
+        Ok(SignedTx { raw: raw.into(), id: id.into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
@@ -178,7 +178,7 @@ impl Family for Lightning {
             return Ok(());
         };
         let hash = invoice::payment_hash(&invoice)?;
-        let preimage = hex::decode(&block.hash).map_err(bad)?;
+        let preimage = hex::decode(block.hash.as_str()).map_err(bad)?;
         if hex::encode(Sha256::digest(&preimage)) == hash {
             Ok(())
         } else {

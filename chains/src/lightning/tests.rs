@@ -146,7 +146,8 @@ fn only_the_preimage_proves_a_payment() {
     let invoice = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let withdrawal = approved(&invoice);
     let paid = order(&withdrawal.of(), Act::Pay { invoice, max_fee: Amount::new(9) }, 300);
-    let proven = |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash });
+    let proven =
+        |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash: hash.into() });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));
     for wrong in [hex::encode([7; 32]), String::new(), "x".repeat(64)] {
         assert!(proven(wrong).is_err());

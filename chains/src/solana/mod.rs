@@ -141,7 +141,7 @@ impl Family for Solana {
             return Err(bad("a transaction has at least one signature"));
         };
         let raw = [&[count][..], signatures.as_flattened(), unsigned.as_slice()].concat();
-        Ok(SignedTx { id: base58::encode(first), raw: raw.into() })
+        Ok(SignedTx { id: base58::encode(first).into(), raw: raw.into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {

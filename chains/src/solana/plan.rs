@@ -16,7 +16,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AddressPath, Amount, Intent, Spends, Tokens, TransferId, key::ActiveKey,
+    AddressPath, Amount, BlockHash, Intent, Spends, Tokens, TransferId, key::ActiveKey,
     transfer::TransferRequest,
 };
 
@@ -25,7 +25,7 @@ use strongroom_domain::{
 #[serde(deny_unknown_fields)]
 pub struct Quote {
     /// A recent block, in base58. A transaction that names it is valid for 150 blocks after it.
-    pub blockhash: String,
+    pub blockhash: BlockHash,
     /// The price that transactions offer now for each unit of execution, in millionths of a lamport.
     pub unit_price: u64,
     /// The least balance of an account with one byte of data, in lamports.
@@ -122,7 +122,7 @@ impl Keys {
         token: Option<Mint>,
         quote: &Quote,
     ) -> Result<Transaction, PlanError> {
-        let blockhash = address::decode(&quote.blockhash);
+        let blockhash = address::decode(quote.blockhash.as_str());
         let blockhash = blockhash
             .ok_or_else(|| PlanError::not_yet("the node's blockhash doesn't have 32 bytes"))?;
         Ok(Transaction {

@@ -7,7 +7,7 @@
 use super::{Key, address, message::Message};
 use crate::{TransactionError, family::bad};
 use bitcoin::base58;
-use strongroom_domain::Address;
+use strongroom_domain::{Address, BlockHash};
 
 /// The index of the call that creates the receipt (`Transaction::instructions`).
 const RECEIPT_CALL: usize = 3;
@@ -41,7 +41,7 @@ pub fn receipt(raw: &[u8]) -> Option<Address> {
 }
 
 /// The blockhash that a signed transaction names, in base58.
-pub fn blockhash(raw: &[u8]) -> Option<String> {
+pub fn blockhash(raw: &[u8]) -> Option<BlockHash> {
     let (_, message) = split(raw)?;
-    Some(base58::encode(&Message::parse(message).ok()?.blockhash))
+    Some(base58::encode(&Message::parse(message).ok()?.blockhash).into())
 }

@@ -83,7 +83,7 @@ impl Family for Starknet {
             cost,
             takes: [(SingleUse::Nonce(transaction.ledger_nonce()), strk_spent)].into(),
             sign: transaction.messages(&account).into_iter().map(sign).collect(),
-            id: Some(hex::encode(transaction.hash(&account))),
+            id: Some(hex::encode(transaction.hash(&account)).into()),
             ..Decoded::default()
         })
     }
@@ -105,7 +105,7 @@ impl Family for Starknet {
             raw.extend(signature.to_bytes());
         }
         raw.extend(unsigned.as_slice());
-        Ok(SignedTx { raw: raw.into(), id: hex::encode(transaction.hash(&account)) })
+        Ok(SignedTx { raw: raw.into(), id: hex::encode(transaction.hash(&account)).into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {

@@ -16,8 +16,8 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Bytes, Intent, Network, Rule, Tokens, transfer::ReturnPurpose,
-    wallet::SingleUse,
+    Address, AddressPath, Amount, Bytes, Intent, Network, Rule, Tokens, Txid,
+    transfer::ReturnPurpose, wallet::SingleUse,
 };
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
@@ -50,7 +50,7 @@ struct Vectors {
 struct Vector {
     name: String,
     unsigned: Bytes,
-    id: String,
+    id: Txid,
     calldata: Value,
     signature: Value,
 }

@@ -21,7 +21,9 @@ use crate::{
     AddressError, Context, Decoded, Family, KeyError, Payee, Payment, Sender, SignedTx,
     SigningPayload, TransactionError, ethereum::account_of, family::bad,
 };
-use strongroom_domain::{Address, Amount, Bytes, Network, Timestamp, TokenId, wallet::SingleUse};
+use strongroom_domain::{
+    Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, wallet::SingleUse,
+};
 use transaction::Transaction;
 
 /// Tron and its test networks.
@@ -81,17 +83,17 @@ impl Family for Tron {
         let trx_paid = if asset.is_native() { parsed.amount } else { Amount::ZERO };
         let trx_spent = trx_paid.checked_add(cost);
         let trx_spent = trx_spent.ok_or_else(|| bad("payment and fee are above 2^128 sun"))?;
-        let id_in_hex = hex::encode(id);
+        let txid = Txid::from(hex::encode(id));
         Ok(Decoded {
             payments: vec![payment],
             cost,
             // A payment of TRX that would fail gets into no block.
             lost_if_failed: if asset.is_native() { Amount::ZERO } else { cost },
             // No two attempts share an output or a number, so each is counted by its own id.
-            takes: [(SingleUse::Transaction(id_in_hex.clone()), trx_spent)].into(),
+            takes: [(SingleUse::Transaction(txid.clone()), trx_spent)].into(),
             expires: Some(Timestamp::from_micros(parsed.expires_ms.saturating_mul(1_000))),
             sign: vec![SigningPayload::of_hash(context.sender().child(), id)],
-            id: Some(id_in_hex),
+            id: Some(txid),
             ..Decoded::default()
         })
     }

@@ -14,7 +14,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
+    Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
 /// A node's answer about the present, from which transactions are planned.
@@ -22,7 +22,7 @@ use strongroom_domain::{
 #[serde(deny_unknown_fields)]
 pub struct Quote {
     /// The id of the last final block, which begins with its number: 64 hexadecimal digits.
-    pub block: String,
+    pub block: BlockHash,
     /// When that block was made, in milliseconds since 1970.
     pub time_ms: u64,
     /// The price of a unit of energy, in sun.
@@ -152,7 +152,7 @@ fn pay(
 /// The reference to a block in a transaction: the last two bytes of its number, and eight bytes of its id.
 fn block(quote: &Quote) -> Option<([u8; 2], [u8; 8])> {
     let mut id = [0; 32];
-    hex::decode_to_slice(&quote.block, &mut id).ok()?;
+    hex::decode_to_slice(quote.block.as_str(), &mut id).ok()?;
     let (number, rest) = id.split_first_chunk::<8>()?;
     let [.., high, low] = *number;
     Some(([high, low], *rest.first_chunk()?))

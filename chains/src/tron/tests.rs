@@ -94,7 +94,7 @@ fn transactions_match_those_of_tronweb() {
         assert_eq!(Transaction::parse(unsigned.as_slice()), Ok(transaction), "{name}");
         let signed = sign(hex::decode(id).unwrap().try_into().unwrap());
         let assembled = Tron.assemble(sender, unsigned, &[signed]).unwrap();
-        assert_eq!(assembled.id, *id, "{name}");
+        assert_eq!(assembled.id.as_str(), *id, "{name}");
         assert!(hex::encode(assembled.raw.as_slice()).ends_with(signature), "{name}");
         assert_eq!(Tron.check_signed(sender, unsigned, &assembled.raw), Ok(assembled.clone()));
         assert_eq!(Tron.signatures(&assembled.raw), Some(vec![signed]));
@@ -155,7 +155,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     withdrawal.judge(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
-        let quote = Quote { block: "07".repeat(32), time_ms, energy_price: 100 };
+        let quote = Quote { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
         let attempts = withdrawal.attempts();
         let stuck = crate::Stuck { attempts, returns, cap: withdrawal.intent.fee_cap };
         Tron.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&quote))

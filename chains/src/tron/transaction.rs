@@ -175,7 +175,7 @@ pub(super) fn assemble(
     let signature = with_parity(&sender.point()?, &id, signature).map_err(bad)?;
     let raw = Writer::default().bytes(RAW_DATA, unsigned.as_slice());
     let raw = raw.bytes(SIGNATURE, &signature.to_bytes());
-    Ok(SignedTx { raw: raw.0.into(), id: hex::encode(id) })
+    Ok(SignedTx { raw: raw.0.into(), id: hex::encode(id).into() })
 }
 
 /// Splits a signed transaction. `None` if it hasn't exactly one signature.

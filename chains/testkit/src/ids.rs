@@ -50,7 +50,7 @@ impl TestWallet {
     }
 
     pub(crate) fn deposit_place(self, n: u8) -> String {
-        if self == LTC { format!("{}:0", txid(n)) } else { txid(n) }
+        if self == LTC { format!("{}:0", txid(n)) } else { txid(n).to_string() }
     }
 
     pub(crate) fn key_proposal(self) -> ProposalId {

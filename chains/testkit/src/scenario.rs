@@ -67,7 +67,7 @@ pub fn complete_withdrawal(ledger: &mut TestLedger, intent: &Intent, seed: u8) {
     let unsigned = unsigned_tx(intent, 0);
     ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
     let signed = signed_tx(&unsigned, seed);
-    ledger.record_signed(1, signed.raw, signed.id).unwrap();
+    ledger.record_signed(1, signed.raw, signed.id.to_string()).unwrap();
     ledger.run(Command::RecordBroadcast { transfer: transfer(1), attempt: 1 });
     ledger.confirm_transfer(1, HALF, 40_000_000_000_000, 0).unwrap();
 }

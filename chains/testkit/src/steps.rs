@@ -242,15 +242,16 @@ impl Steps for TestLedger {
     }
 
     fn record_signed(&mut self, n: u8, raw: Bytes, txid: String) -> Outcome {
-        let signed = AttemptSigned { attempt: 1, raw, transaction: txid };
+        let signed = AttemptSigned { attempt: 1, raw, transaction: txid.into() };
         self.execute(Command::RecordSigned { transfer: transfer(n), signed })
     }
 
     fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome {
         let stored = self.state.transfers.get(&transfer(n));
         let signed = stored.and_then(|transfer| transfer.attempts()?.signed.as_ref());
-        let transaction = signed.map(|signed| signed.transaction.clone()).unwrap_or_default();
-        let outpoint = OutPoint { txid: transaction.clone().into(), vout: 1 };
+        let transaction =
+            signed.map_or_else(|| "".into(), |signed| signed.transaction.clone());
+        let outpoint = OutPoint { txid: transaction.clone(), vout: 1 };
         let path = AddressPath { branch: Branch::Change, index: 0 };
         let utxo = (change > 0).then(|| Coin::new(outpoint, Amount::new(change), path));
         let (block, paid, fee) = (block(n), Amount::new(paid), Amount::new(fee));

@@ -433,7 +433,7 @@ impl Reader<'_> {
                 break;
             }
             match self.read_block(height, &mut memory.index).await {
-                Ok(block) if !memory.trail.continues(height, block.previous.as_deref()) => {
+                Ok(block) if !memory.trail.continues(height, block.previous.as_ref()) => {
                     return Err(chain_changed());
                 }
                 Ok(block) => {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    DepositId, Network, State, TransferId, deposit::Deposit, transfer::Transfer,
+    BlockHash, DepositId, Network, State, TransferId, deposit::Deposit, transfer::Transfer,
 };
 
 /// The watched deposits of one network, by height.
@@ -56,12 +56,12 @@ impl RecentDeposits {
         &self,
         state: &State,
         height: u64,
-        hash: &str,
+        hash: &BlockHash,
     ) -> Vec<DepositId> {
         let ids = self.0.get(&height).into_iter().flatten().copied();
         let is_elsewhere = |id: &DepositId| {
             let block = state.deposits.get(id).and_then(seen_on_chain).map(|seen| &seen.block);
-            block.is_some_and(|block| block.height == height && block.hash != hash)
+            block.is_some_and(|block| block.height == height && block.hash != *hash)
         };
         ids.filter(is_elsewhere).collect()
     }
@@ -124,7 +124,7 @@ pub(super) const fn is_settled(height: u64, tip: u64, depth: u64) -> bool {
 pub(super) fn confirmed_payments(
     state: &State,
     network: Network,
-) -> BTreeMap<u64, Vec<(TransferId, String)>> {
+) -> BTreeMap<u64, Vec<(TransferId, BlockHash)>> {
     let mut payments: BTreeMap<u64, Vec<_>> = BTreeMap::new();
     for id in &state.open_transfers {
         // The members of a batch are undone and settled together with it.

@@ -5,10 +5,10 @@ use super::{
     Skipped,
     trail::{MAX_BLOCKS, Trail},
 };
-use strongroom_domain::{Timestamp, deposit::BlockRef};
+use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
 
-fn hash(number: u8) -> String {
-    format!("{number:02x}").repeat(32)
+fn hash(number: u8) -> BlockHash {
+    format!("{number:02x}").repeat(32).into()
 }
 
 fn block(height: u64, number: u8) -> BlockRef {
@@ -67,7 +67,7 @@ fn a_saved_trail_is_restored_unless_it_is_out_of_order() {
     twisted.reverse();
     assert!(Trail::resume(0, &twisted).is_none());
     let mut unreadable = written;
-    unreadable[1].hash = "no hash".to_owned();
+    unreadable[1].hash = "no hash".into();
     let trail = Trail::resume(0, &unreadable).unwrap();
     assert!(!trail.continues(5, Some(&hash(2))), "no block continues it");
 }

@@ -1,7 +1,7 @@
 //! The last blocks that were read, which show where a reorganisation began.
 
 use std::collections::VecDeque;
-use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::{BlockHash, deposit::BlockRef};
 
 /// The last blocks that were read, lowest first. All lower blocks were read too, or needn't be.
 pub(super) struct Trail {
@@ -49,10 +49,10 @@ impl Trail {
     }
 
     /// Whether a block with this parent continues the trail.
-    pub(super) fn continues(&self, height: u64, previous: Option<&str>) -> bool {
+    pub(super) fn continues(&self, height: u64, previous: Option<&BlockHash>) -> bool {
         match self.last() {
             Some(last) if last.height.checked_add(1) == Some(height) => {
-                previous == Some(last.hash.as_str())
+                previous == Some(&last.hash)
             }
             // Nothing is known of the block below.
             _ => true,

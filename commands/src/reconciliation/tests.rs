@@ -14,7 +14,7 @@ fn a_comparison_says_what_a_wallet_lacks_of_each_asset() {
     let missing = |ledger: u128, is_repeated: bool| {
         let ledger = Amount::new(ledger);
         let chain = Amount::new(40);
-        let block = BlockRef { height: 7, hash: "07".repeat(32) };
+        let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
         let kind =
             DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block };
         let (key, balance) =
@@ -61,7 +61,7 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
 fn ether(ledger: u128, chain: u128) -> DifferenceKind {
     let [ledger, chain] = [ledger, chain].map(Amount::new);
     let asset = Network::ETHEREUM_DEV.native_asset();
-    let block = BlockRef { height: 7, hash: "07".repeat(32) };
+    let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
     DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block }
 }
 
@@ -101,7 +101,7 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
         let compared = Compared {
             at,
             next_due: at.plus_seconds(3_600),
-            block: Some(BlockRef { height: 7, hash: "07".repeat(32) }),
+            block: Some(BlockRef { height: 7, hash: "07".repeat(32).into() }),
             balances: Arc::new([((WALLET, asset), balance)].into()),
             liquidity: None,
         };

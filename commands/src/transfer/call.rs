@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_chains::Estimate;
 use strongroom_domain::{
-    AddressPath, Intent, Rule, State, Sums, Timestamp,
+    AddressPath, Intent, Rule, State, Sums, Timestamp, Txid,
     audit::check_member,
     charter::Role,
     check_allowance,
@@ -146,7 +146,7 @@ impl Transfers {
     pub(super) async fn check_taken(
         &self,
         intent: &Intent,
-        transaction: &str,
+        transaction: &Txid,
         block: &BlockRef,
     ) -> Result<Option<Next>, StepError> {
         let tokens = self.bus.read(State::tokens);

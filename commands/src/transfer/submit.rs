@@ -37,7 +37,7 @@ impl Transfers {
         let tip = self.tip(network)?;
         let transaction = searchable(signed, tip.height, watching);
         let Some(rejection) = submit(node, &transaction).await? else {
-            tracing::info!(transfer = %id, transaction = transaction.signed.id, "submitted");
+            tracing::info!(transfer = %id, transaction = transaction.signed.id.as_str(), "submitted");
             watching.submitted(tip);
             let command = Command::RecordBroadcast { transfer: id, attempt: signed.attempt };
             return self.execute(command).await;

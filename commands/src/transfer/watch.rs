@@ -348,7 +348,7 @@ impl ChainLook<'_> {
     ) -> Result<OnChain, StepError> {
         let mut newest_rejection = None;
         for transaction in missing {
-            tracing::warn!(transfer = %self.id, transaction = transaction.signed.id, "submitted again");
+            tracing::warn!(transfer = %self.id, transaction = transaction.signed.id.as_str(), "submitted again");
             match submit(self.node, &transaction).await? {
                 None => {
                     watching.seen_in_mempool(self.tip.clone());
@@ -413,7 +413,7 @@ impl ChainLook<'_> {
                         .to_owned(),
             }
         };
-        tracing::info!(transfer = %id, transaction, "the chain has decided");
+        tracing::info!(transfer = %id, transaction = transaction.as_str(), "the chain has decided");
         self.transfers.execute(command).await
     }
 
@@ -498,7 +498,7 @@ mod tests {
     use super::*;
 
     fn in_block(confirmations: u64, succeeded: bool) -> Inclusion {
-        let at = BlockRef { height: 100, hash: "01".repeat(32) };
+        let at = BlockRef { height: 100, hash: "01".repeat(32).into() };
         Inclusion { at, confirmations, succeeded, cost: None }
     }
 

@@ -212,7 +212,7 @@ pub trait BusExt {
     async fn fund(&self, wallet: &TestWallet, amounts: &[u128]) {
         let output = if wallet.network.funds() == FundsModel::Outputs { ":0" } else { "" };
         for (number, amount) in (1..).zip(amounts) {
-            self.credit(wallet.deposit(txid(number) + output, *amount)).await;
+            self.credit(wallet.deposit(format!("{}{output}", txid(number)), *amount)).await;
         }
     }
 

@@ -36,7 +36,7 @@ impl TestWallet {
             amount: Amount::new(amount),
             origin: Origin::Payment,
             place,
-            block: BlockRef { height: 1, hash: "00".repeat(32) },
+            block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             senders: None,
         }
     }

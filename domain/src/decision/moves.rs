@@ -344,7 +344,7 @@ pub(super) fn arrive(
     let funds = if holding.network.funds().has_utxos() {
         wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
     } else {
-        let deposit = DepositId::of(holding.network, &outpoint.txid);
+        let deposit = DepositId::of(holding.network, outpoint.txid.as_str());
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
@@ -399,7 +399,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
     let funds = if network.funds().has_utxos() {
         wallet::Command::RemoveCoin(outpoint)
     } else {
-        let deposit = DepositId::of(network, &outpoint.txid);
+        let deposit = DepositId::of(network, outpoint.txid.as_str());
         let path = wallets::balance_of(state.holding(*to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })

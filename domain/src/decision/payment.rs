@@ -175,8 +175,7 @@ pub(super) fn confirm(
     let paid = confirmed.paid;
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
-    let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child)
-        .unwrap_or_default();
+    let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child);
     let reason = "the payment was final before it could be cancelled";
     let events = state.ask_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events

@@ -8,7 +8,7 @@ use super::{
     payment::{charge, check_attempt, fulfil, release, void},
 };
 use crate::{
-    Amount, FundsModel, ProposalId, Refusal, Rule, State, Timestamp, TransferId, WalletId,
+    Amount, FundsModel, ProposalId, Refusal, Rule, State, Timestamp, TransferId, Txid, WalletId,
     transfer::{
         self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
     },
@@ -90,7 +90,7 @@ pub(super) fn abandon(
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
-        .and(add_change(state, request.intent.wallet, change, &transaction)?)
+        .and(add_change(state, request.intent.wallet, change, Some(&transaction))?)
         .and(void(state, request.proposal, "it was cancelled on its chain")?)
         .and(fulfil(state, cancellation_proposal(transfer))))
 }
@@ -122,11 +122,11 @@ pub(super) fn add_change(
     state: &State,
     id: WalletId,
     change: Vec<Coin>,
-    transaction: &str,
+    transaction: Option<&Txid>,
 ) -> Decided {
     let mut outpoints = BTreeSet::new();
     let add = |coin: Coin| {
-        if *coin.outpoint.txid != *transaction {
+        if transaction != Some(&coin.outpoint.txid) {
             let reason = "change must be an output of the transfer's own transaction";
             return Rule::WalletState.refuse(reason);
         }
@@ -146,8 +146,8 @@ pub(crate) fn transaction_with_change(
     transfer: &Transfer,
     attempt: u32,
     child: Option<u32>,
-) -> Option<&str> {
+) -> Option<&Txid> {
     let complete = &transfer.watched()?.complete;
     let signed: &SignedAttempt = complete.get(&child.unwrap_or(attempt))?;
-    Some(signed.signed.transaction.as_str())
+    Some(&signed.signed.transaction)
 }

@@ -5,8 +5,8 @@
 //! the server can report another one, it must report the reorganisation that removed the first.
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, Corrupt, ProposalId, Refusal, Rule, Timestamp,
-    WalletId, event::events, text::named_enum,
+    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ProposalId, Refusal, Rule,
+    Timestamp, WalletId, event::events, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -77,8 +77,7 @@ events! {
 pub struct BlockRef {
     /// The number of blocks before it.
     pub height: u64,
-    /// As the chain's tools print it: lower-case hex without prefix, or base58.
-    pub hash: String,
+    pub hash: BlockHash,
 }
 
 /// The highest number of senders that a deposit names.
@@ -128,7 +127,7 @@ impl DepositSeen {
             let reason = format!("a deposit names at most {MAX_SENDERS} senders: leave them out");
             return Rule::DepositState.refuse(reason);
         }
-        check_name(&self.block.hash)
+        check_name(self.block.hash.as_str())
     }
 
     /// The place of a token that an output has besides its native coins. Record the token's deposit

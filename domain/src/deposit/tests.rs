@@ -5,7 +5,7 @@ use crate::{AccountId, Amount, WalletId, tests::scenario::given};
 use uuid::Uuid;
 
 fn block(height: u64) -> BlockRef {
-    BlockRef { height, hash: format!("{height:064x}") }
+    BlockRef { height, hash: format!("{height:064x}").into() }
 }
 
 fn seen(height: u64) -> DepositSeen {
@@ -45,7 +45,7 @@ fn a_deposit_is_seen_once_per_block() {
 fn a_deposit_with_too_long_names_is_refused() {
     let long = "7".repeat(MAX_NAME_BYTES + 1);
     let place = DepositSeen { place: long.clone(), ..seen(1) };
-    let block = DepositSeen { block: BlockRef { height: 1, hash: long }, ..seen(1) };
+    let block = DepositSeen { block: BlockRef { height: 1, hash: long.into() }, ..seen(1) };
     for long in [place, block] {
         given::<Deposit>([]).when(Command::See(long)).then_refused(Rule::DepositState);
     }

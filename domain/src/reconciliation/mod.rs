@@ -280,7 +280,7 @@ impl Aggregate for Reconciliation {
                     return Rule::IdTaken.refuse(reason);
                 }
                 if let DifferenceKind::Balance { block, .. } = &new.kind {
-                    check_name(&block.hash)?;
+                    check_name(block.hash.as_str())?;
                 }
                 // The server compares the records again and again, and records each difference once.
                 if self.is_news(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }

@@ -11,7 +11,7 @@ const ETH: Asset = crate::Network::ETHEREUM_DEV.native_asset();
 fn found(n: u128, ledger: u128, chain: u128) -> DifferenceFound {
     let ledger = Amount::new(ledger);
     let chain = Amount::new(chain);
-    let block = BlockRef { height: 7, hash: "07".repeat(32) };
+    let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
     DifferenceFound {
         difference: DifferenceId(Uuid::from_u128(n)),
         kind: DifferenceKind::Balance {

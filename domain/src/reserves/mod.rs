@@ -319,7 +319,7 @@ impl Epoch {
     }
 
     fn count(&self, mut counted: Counted) -> Result<Vec<ReservesEvent>, Refusal> {
-        check_name(&counted.block.hash)?;
+        check_name(counted.block.hash.as_str())?;
         for (id, on_chain) in &counted.wallets {
             let Some(Reserve { network, assets, .. }) = self.wallets.get(id) else {
                 return refuse(format!("wallet {id} held nothing"));

@@ -6,9 +6,9 @@
 //! reorder it.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Bytes, ClientId, Date, DepositId, DifferenceId, Digest,
-    FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId, SubjectId,
-    Timestamp, TokenId, Tokens, TransferId, WalletId,
+    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DifferenceId,
+    Digest, FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId,
+    SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     call::Function,
     clearance::{About, Check},
     freeze::FreezeScope,
@@ -226,6 +226,20 @@ impl MessageValue for &'static str {
 impl MessageValue for String {
     fn phrase(&self) -> Phrase {
         Phrase::untrusted(self)
+    }
+}
+
+/// Not validated, so a compromised server can put any string here.
+impl MessageValue for Txid {
+    fn phrase(&self) -> Phrase {
+        Phrase::untrusted(self.as_str())
+    }
+}
+
+/// Not validated, like [`Txid`].
+impl MessageValue for BlockHash {
+    fn phrase(&self) -> Phrase {
+        Phrase::untrusted(self.as_str())
     }
 }
 

@@ -10,7 +10,7 @@ use super::{
     Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
     Superseded, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, ProposalId, Refusal, Rule, deposit::BlockRef};
+use crate::{Amount, Bytes, ProposalId, Refusal, Rule, Txid, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -388,8 +388,8 @@ impl SignedAttempt {
     }
 }
 
-fn check_transaction(attempt: &SignedAttempt, transaction: &str) -> Result<(), Refusal> {
-    if attempt.signed.transaction == transaction {
+fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), Refusal> {
+    if attempt.signed.transaction == *transaction {
         return Ok(());
     }
     let reason = format!("attempt {} has another transaction id", attempt.authorised.attempt);

@@ -3,7 +3,7 @@
 use super::{BatchPayout, Move};
 use crate::{
     Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, Rule, SignerId, Timestamp,
-    TransferId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
+    TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
     wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
@@ -105,7 +105,7 @@ events! {
         /// As nodes accept it.
         pub raw: Bytes,
         /// The transaction's id, as nodes print it.
-        pub transaction: String,
+        pub transaction: Txid,
     }
 
     /// The network has a transaction that the log lacks, or has with other signatures.
@@ -113,7 +113,7 @@ events! {
         pub attempt: u32,
         pub raw: Bytes,
         /// The transaction's id, as nodes print it.
-        pub transaction: String,
+        pub transaction: Txid,
     }
 
     /// A node accepted the transaction.
@@ -146,7 +146,7 @@ events! {
         /// The CPFP child that paid for it, if there is one. It is final too.
         pub child: Option<u32>,
         /// The id of the attempt's transaction.
-        pub transaction: String,
+        pub transaction: Txid,
         /// The output that another wallet of ours gets, if it is an internal move. Otherwise 0.
         #[serde(default, skip_serializing_if = "is_first")]
         pub vout: u32,
@@ -170,7 +170,7 @@ events! {
     /// A cancellation is final, so the payment can never take effect.
     pub struct Abandoned = "transfer.abandoned" {
         pub attempt: u32,
-        pub transaction: String,
+        pub transaction: Txid,
         pub block: BlockRef,
         pub fee: Amount,
     }
@@ -222,7 +222,7 @@ pub enum ReturnPurpose {
 impl Confirmed {
     /// The output that another wallet of ours gets, if it is an internal move.
     pub fn outpoint(&self) -> OutPoint {
-        OutPoint { txid: self.transaction.as_str().into(), vout: self.vout }
+        OutPoint { txid: self.transaction.clone(), vout: self.vout }
     }
 }
 

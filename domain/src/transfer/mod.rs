@@ -25,7 +25,7 @@ pub use internal::Move;
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
-use crate::{Aggregate, Corrupt, ProposalId, Refusal, Rule, Timestamp, freeze::check_reason};
+use crate::{Aggregate, Corrupt, ProposalId, Refusal, Rule, Timestamp, Txid, freeze::check_reason};
 use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
@@ -153,8 +153,8 @@ impl Transfer {
     }
 
     /// The id of the current signed transaction. `None` once it is confirmed or closed.
-    pub fn transaction(&self) -> Option<&str> {
-        Some(self.attempts()?.signed.as_ref()?.transaction.as_str())
+    pub fn transaction(&self) -> Option<&Txid> {
+        Some(&self.attempts()?.signed.as_ref()?.transaction)
     }
 
     /// Returns whether it is approved, and the log has no signed transaction of it.

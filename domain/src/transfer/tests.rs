@@ -78,17 +78,17 @@ fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
 }
 
 fn signed(attempt: u32) -> AttemptSigned {
-    AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: "id".to_owned() }
+    AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: "id".into() }
 }
 
 fn block() -> BlockRef {
-    BlockRef { height: 1, hash: "h".to_owned() }
+    BlockRef { height: 1, hash: "h".into() }
 }
 
 fn confirmed(attempt: u32, paid: u128, fee: u128) -> Confirmed {
     let paid = Amount::new(paid);
     let fee = Amount::new(fee);
-    let transaction = "id".to_owned();
+    let transaction = "id".into();
     Confirmed { attempt, child: None, transaction, vout: 0, block: block(), paid, fee }
 }
 

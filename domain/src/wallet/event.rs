@@ -6,11 +6,11 @@
 use super::{funds::Spent, tier::Tier};
 use crate::{
     AccountId, Address, AddressPath, Amount, Asset, DepositId, KeyId, Network, PersonId,
-    ProposalId, Sums, TextError, TransferId, WalletId, account::JournalEntry, event::events,
+    ProposalId, Sums, TextError, TransferId, Txid, WalletId, account::JournalEntry, event::events,
     text::as_text,
 };
 use serde::{Deserialize, Serialize};
-use std::{fmt, str::FromStr, sync::Arc};
+use std::{fmt, str::FromStr};
 
 events! {
     WalletEvent:
@@ -143,9 +143,8 @@ events! {
 /// An output of a transaction.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OutPoint {
-    /// Transaction id, 64 lower-case hex digits in the order that nodes print. Copies share the text,
-    /// because a wallet can have a million UTXOs.
-    pub txid: Arc<str>,
+    /// Parsing an outpoint requires 64 lowercase hex digits here.
+    pub txid: Txid,
     pub vout: u32,
 }
 

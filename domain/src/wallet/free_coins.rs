@@ -2,7 +2,7 @@
 //! million, so nobody searches, sorts or adds up all of them for one payment.
 
 use super::{Coin, OutPoint};
-use crate::{Amount, Asset, Refusal, transfer::TransferRequest};
+use crate::{Amount, Asset, Refusal, Txid, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
     cmp::Reverse,
@@ -112,7 +112,7 @@ impl FreeCoins {
     pub(super) fn for_transfer(
         &self,
         request: &TransferRequest,
-        needed: &BTreeSet<&str>,
+        needed: &BTreeSet<&Txid>,
     ) -> Result<Self, Refusal> {
         let mut chosen = Self::default();
         let mut choose = |coin: &Coin| {
@@ -125,8 +125,8 @@ impl FreeCoins {
             requested_coins.for_each(choose);
             return Ok(chosen);
         }
-        let first_output_of = |id: &&str| {
-            let output = |vout| OutPoint { txid: (*id).into(), vout };
+        let first_output_of = |id: &&Txid| {
+            let output = |vout| OutPoint { txid: (*id).clone(), vout };
             self.range(output(0)..=output(u32::MAX)).map(|(_, coin)| coin).next()
         };
         needed.iter().filter_map(first_output_of).for_each(&mut choose);
@@ -259,7 +259,7 @@ mod tests {
             free.insert(coin(units)).unwrap();
         }
         let needed = coin(7).outpoint.txid;
-        let chosen = free.for_transfer(&payment(1_000), &[&*needed].into()).unwrap();
+        let chosen = free.for_transfer(&payment(1_000), &[&needed].into()).unwrap();
         // The largest covers it. There are also 100 extra ones, 100 up to its amount, and the needed one.
         assert_eq!(chosen.len(), 202);
         for units in [5_000, 1_000, 7] {

@@ -10,7 +10,7 @@ use super::{
     free_coins::FreeCoins,
 };
 use crate::{
-    Address, Amount, Asset, FundsModel, Refusal, Rule, Spends, Sums, TransferId,
+    Address, Amount, Asset, FundsModel, Refusal, Rule, Spends, Sums, TransferId, Txid,
     transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ pub enum SingleUse {
     /// the transaction creates, on Lightning the hash by which the payee is paid.
     Receipt(Address),
     /// The transaction itself, by its id. Attempts share nothing, so each must expire before the next.
-    Transaction(String),
+    Transaction(Txid),
 }
 
 /// What was reserved for a transfer, and its transaction has spent.
@@ -158,7 +158,7 @@ impl Funds {
     pub fn for_transfer(
         &self,
         request: &TransferRequest,
-        needed: &BTreeSet<&str>,
+        needed: &BTreeSet<&Txid>,
     ) -> Result<Self, Refusal> {
         Ok(match self {
             Self::Coins(coins) => {

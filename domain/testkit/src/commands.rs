@@ -7,7 +7,7 @@
 use crate::{builders, names::*};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, DepositId, Digest, Intent, KeyId,
-    Network, SignerId, WalletId,
+    Network, SignerId, Txid, WalletId,
     deposit::{BlockRef, DepositSeen, Origin},
     key::{CeremonyPlan, Protocol, RoundPublished},
     transfer::{self, AttemptAuthorised, AttemptSigned},
@@ -59,8 +59,8 @@ pub fn derive(wallet: WalletId, address: Address, branch: Branch, index: u32) ->
     Command::DeriveAddress { wallet, derived: AddressDerived { address, path, account } }
 }
 
-pub fn txid(n: u8) -> String {
-    Digest([n; 32]).to_string()
+pub fn txid(n: u8) -> Txid {
+    Digest([n; 32]).to_string().into()
 }
 
 /// Deposit `n`, as a node reports it.
@@ -69,7 +69,7 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (network, place, address, account) = if bitcoin {
         (Network::LITECOIN_REGTEST, format!("{}:0", txid(n)), ltc_address(), LTC_ACCOUNT)
     } else {
-        (Network::ETHEREUM_DEV, txid(n), eth_address(), ETH_ACCOUNT)
+        (Network::ETHEREUM_DEV, txid(n).to_string(), eth_address(), ETH_ACCOUNT)
     };
     let id = DepositId::of(network, &place);
     let asset = network.native_asset();
@@ -81,7 +81,7 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
 }
 
 pub fn block(n: u8) -> BlockRef {
-    BlockRef { height: u64::from(n), hash: txid(n) }
+    BlockRef { height: u64::from(n), hash: Digest([n; 32]).to_string().into() }
 }
 
 pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
@@ -120,7 +120,7 @@ pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command
     let confirmed =
         transfer::Confirmed { attempt, child: None, transaction, vout: 0, block, paid, fee };
     let change = change.into_iter().map(|amount| {
-        let outpoint = OutPoint { txid: txid(0x80 + n).into(), vout: 1 };
+        let outpoint = OutPoint { txid: txid(0x80 + n), vout: 1 };
         let path = AddressPath { branch: Branch::Change, index: 0 };
         Coin::new(outpoint, Amount::new(amount), path)
     });

@@ -65,7 +65,7 @@ fn approved(caps: &[u128]) -> TestLedger {
 }
 
 fn utxo(deposit: u8) -> OutPoint {
-    OutPoint { txid: txid(deposit).into(), vout: 0 }
+    OutPoint { txid: txid(deposit), vout: 0 }
 }
 
 fn batch_spending(batch: u8, members: &[u8], fee: u128, utxo: OutPoint) -> Command {
@@ -92,7 +92,7 @@ fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
     let confirmed = Confirmed {
         attempt,
         child: None,
-        transaction: transaction_id(BATCH, attempt),
+        transaction: transaction_id(BATCH, attempt).into(),
         vout: 0,
         block: block(BATCH),
         paid: Amount::new(paid),
@@ -310,7 +310,7 @@ fn a_hidden_attempt_on_the_chain_pays_all_members() {
     ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.refused(ledger.fail(BATCH), Rule::TransferState);
     let transaction = transaction_id(BATCH, 1);
-    let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction };
+    let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction: transaction.into() };
     ledger.execute(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
     let confirm = confirm_batch(1, 3_000, 500);
     for step in [confirm.clone(), undo(BATCH), confirm, settle(BATCH)] {
@@ -369,7 +369,7 @@ fn all_money_of_a_cancelled_batch_must_spend_its_output() {
     let change = change(OTHER_BATCH, 1, 597_900);
     ledger.execute(crate::stuck::confirm_attempt(OTHER_BATCH, 1, None, 500, change)).unwrap();
     let needed = ledger.state.cancellations.spent_next(LTC_ACCOUNT, LTC_WALLET);
-    assert_eq!(needed, [transaction_id(OTHER_BATCH, 1).as_str()].into());
+    assert_eq!(needed, [&transaction_id(OTHER_BATCH, 1).into()].into());
 }
 
 #[test]

@@ -29,7 +29,7 @@ const CHANGE: u128 = 590_000;
 
 /// A transaction with other money of the wallet, which exists whatever became of the cancellation.
 fn other_deposit() -> String {
-    txid(2)
+    txid(2).to_string()
 }
 
 /// A payment out of a UTXO of 600 000, and its cancellation, which could cost 900 and cost 800. The

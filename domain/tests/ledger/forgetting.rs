@@ -34,7 +34,7 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
 /// Credits the client with 1 400 in a block of this height.
 fn deposit(ledger: &mut TestLedger, height: u64) {
     let place = format!("{height:064x}");
-    let hash = txid(1);
+    let hash = block(1).hash;
     let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
     let block = BlockRef { height, hash };
     let seen = DepositSeen { place, block, ..seen(ETH_WALLET, 1, 1_400).1 };
@@ -154,8 +154,9 @@ fn a_forgotten_deposit_is_not_credited_again() {
     // Nobody can tell whether this one was credited, too.
     let place = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
-    let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
-    let late = Command::SeeDeposit { deposit, seen: DepositSeen { place, ..usual } };
+    let deposit = DepositId::of(Network::ETHEREUM_DEV, place.as_str());
+    let late =
+        Command::SeeDeposit { deposit, seen: DepositSeen { place: place.to_string(), ..usual } };
     ledger.refused(late, Rule::DepositState);
     ledger.execute(see(4)).unwrap();
 }
@@ -168,7 +169,7 @@ fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
     forget(&mut ledger);
     deposit(&mut ledger, 2_000);
     let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
-    let recent = DepositSeen { block: BlockRef { height: 2_001, hash: txid(1) }, ..real.clone() };
+    let recent = DepositSeen { block: BlockRef { height: 2_001, ..block(1) }, ..real.clone() };
     ledger.execute(Command::SeeDeposit { deposit, seen: recent }).unwrap();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     ledger.refused(Command::SeeDeposit { deposit, seen: real }, Rule::DepositState);

@@ -207,7 +207,7 @@ fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> 
 fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
     let text = "lnbcrt500u1coffee".to_owned();
     let expires_at = ledger.now.plus_seconds(valid_s);
-    let request = PaymentRequest { text, id: txid(7), expires_at };
+    let request = PaymentRequest { text, id: txid(7).to_string(), expires_at };
     Intent { request: Some(request), ..pays(n, PAYER, NODE, "02payee", 50_000) }
 }
 
@@ -321,7 +321,7 @@ pub(crate) fn run(steps: Vec<Step>) {
                 arrive(&mut ledger, n, PAYER_IN_NODE, amount).map(drop)
             }
             Step::RevertDeposit(n) => {
-                let deposit = DepositId::of(LIGHTNING, &txid(n));
+                let deposit = DepositId::of(LIGHTNING, txid(n).as_str());
                 ledger.execute(Command::ReorganiseDeposit { deposit }).map(drop)
             }
             Step::Withdraw(n, amount) => {
@@ -670,7 +670,7 @@ fn observers_are_not_asked_about_our_own_node() {
 #[test]
 fn an_invoices_payment_hash_is_hexadecimal() {
     let mut ledger = refilled();
-    for id in [txid(7).replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
+    for id in [txid(7).as_str().replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
         let mut intent = invoiced(&ledger, 2, 3_600);
         intent.request.as_mut().unwrap().id = id;
         ledger.refused(ask(&ledger, 2, intent), Rule::PaymentRequest);

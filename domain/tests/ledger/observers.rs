@@ -441,7 +441,7 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
         DepositSeen { amount: Amount::new(5_001), ..ether_deposit() },
         DepositSeen { senders: Some([address("0xHarmless")].into()), ..ether_deposit() },
         DepositSeen { block: BlockRef { height: 8, ..block(9) }, ..ether_deposit() },
-        DepositSeen { block: BlockRef { hash: txid(8), ..block(9) }, ..ether_deposit() },
+        DepositSeen { block: BlockRef { hash: block(8).hash, ..block(9) }, ..ether_deposit() },
         DepositSeen { origin: Origin::Coinbase, ..ether_deposit() },
     ] {
         let mut forged_book = ledger.clone();

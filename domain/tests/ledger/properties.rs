@@ -176,7 +176,7 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
     {
         confirmed.transaction.clone_from(&recorded.signed.transaction);
         for coin in change {
-            coin.outpoint.txid = confirmed.transaction.clone().into();
+            coin.outpoint.txid = confirmed.transaction.clone();
         }
     }
     Some(command)

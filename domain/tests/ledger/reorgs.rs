@@ -7,7 +7,7 @@ use strongroom_domain::{
 
 /// The change of transfer 1.
 fn change() -> OutPoint {
-    OutPoint { txid: txid(0x81).into(), vout: 1 }
+    OutPoint { txid: txid(0x81), vout: 1 }
 }
 
 /// Transfer 1 is confirmed, and so is transfer 2, which spent its change.

@@ -525,7 +525,7 @@ fn a_sweep_is_nobodys_deposit() {
     let seen = strongroom_domain::deposit::DepositSeen {
         wallet: NEW_ETH,
         address: to_eth(),
-        place: signed.transaction,
+        place: signed.transaction.to_string(),
         ..usual
     };
     let deposit = strongroom_domain::DepositId::of(Network::ETHEREUM_DEV, &seen.place);

@@ -59,8 +59,11 @@ pub(crate) fn authorise_return(
 }
 
 pub(crate) fn sign(n: u8, attempt: u32) -> Command {
-    let signed =
-        AttemptSigned { attempt, raw: Bytes(vec![n; 8]), transaction: transaction_id(n, attempt) };
+    let signed = AttemptSigned {
+        attempt,
+        raw: Bytes(vec![n; 8]),
+        transaction: transaction_id(n, attempt).into(),
+    };
     Command::RecordSigned { transfer: transfer(n), signed }
 }
 
@@ -80,7 +83,7 @@ pub(crate) fn confirm_attempt(
     let confirmed = Confirmed {
         attempt,
         child,
-        transaction: transaction_id(n, attempt),
+        transaction: transaction_id(n, attempt).into(),
         vout: 0,
         block: block(n),
         paid: Amount::new(1_000),
@@ -92,7 +95,7 @@ pub(crate) fn confirm_attempt(
 pub(crate) fn cancelled(n: u8, attempt: u32, fee: u128, change: Vec<Coin>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
-    let abandoned = Abandoned { attempt, transaction, block: block(n), fee };
+    let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(n), fee };
     Command::AbandonTransfer { transfer: transfer(n), abandoned, change }
 }
 
@@ -115,7 +118,11 @@ pub(crate) fn abandon(n: u8) -> Subject {
 
 /// A transaction of others has made the payment impossible.
 fn excluded(n: u8, transaction: String, coins: Vec<OutPoint>) -> Subject {
-    let excluded_by = Some(ForeignTransaction { transaction, utxos: coins, next_nonce: None });
+    let excluded_by = Some(ForeignTransaction {
+        transaction: transaction.into(),
+        utxos: coins,
+        next_nonce: None,
+    });
     Abandon { transfer: transfer(n), excluded_by }.into()
 }
 
@@ -270,7 +277,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
 fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    let others = ask(&ledger, 1, excluded(1, txid(9), Vec::new()));
+    let others = ask(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
     ledger.refused(others, Rule::TransferState);
 }
 
@@ -605,11 +612,11 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
-    let foreign = || excluded(1, txid(9), Vec::new());
+    let foreign = || excluded(1, txid(9).to_string(), Vec::new());
     for wrong in [
         excluded(1, transaction_id(1, 1), Vec::new()),
         excluded(1, "0x12".to_owned(), Vec::new()),
-        excluded(3, txid(9), Vec::new()),
+        excluded(3, txid(9).to_string(), Vec::new()),
     ] {
         ledger.refused(ask(&ledger, 1, wrong), Rule::TransferState);
     }
@@ -641,9 +648,12 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     let lost: Vec<_> = before.reserved[&transfer(1)].keys().cloned().collect();
     let other = before.free.keys().next().unwrap().clone();
     for wrong in [Vec::new(), vec![other]] {
-        ledger.refused(ask(&ledger, 1, excluded(1, txid(9), wrong)), Rule::WalletReserved);
+        ledger.refused(
+            ask(&ledger, 1, excluded(1, txid(9).to_string(), wrong)),
+            Rule::WalletReserved,
+        );
     }
-    propose_and_approve(&mut ledger, 1, excluded(1, txid(9), lost));
+    propose_and_approve(&mut ledger, 1, excluded(1, txid(9).to_string(), lost));
     assert_eq!(status(&ledger, 1), "failed");
     assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 0));
     let Funds::Coins(after) = coins(&ledger) else { unreachable!() };

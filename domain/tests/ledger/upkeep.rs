@@ -214,9 +214,14 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     ledger.execute(Command::SettleTransfer { transfer }).unwrap();
     let place = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
-    let deposit = DepositId::of(ETH.network(), &place);
-    let seen =
-        DepositSeen { wallet: WALLET, address: clients(), account: ETH_ACCOUNT, place, ..usual };
+    let deposit = DepositId::of(ETH.network(), place.as_str());
+    let seen = DepositSeen {
+        wallet: WALLET,
+        address: clients(),
+        account: ETH_ACCOUNT,
+        place: place.to_string(),
+        ..usual
+    };
     let see = Command::SeeDeposit { deposit, seen };
     ledger.refused(see.clone(), Rule::InternalMove);
     forget(&mut ledger);

@@ -7,7 +7,7 @@ use crate::{
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Bytes, Event, Intent, Stream,
+    Amount, Bytes, Event, Intent, Stream, Txid,
     deposit::BlockRef,
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
@@ -358,7 +358,13 @@ fn common_columns(
 }
 
 /// The columns about the attempt that is in a block.
-fn in_block(attempt: u32, transaction: &str, block: &BlockRef, paid: Amount, fee: Amount) -> Value {
+fn in_block(
+    attempt: u32,
+    transaction: &Txid,
+    block: &BlockRef,
+    paid: Amount,
+    fee: Amount,
+) -> Value {
     json!({
         "attempt": attempt, "txid": transaction, "block_height": block.height,
         "block_hash": block.hash, "paid": paid, "fee": fee,
@@ -376,7 +382,7 @@ fn fold_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldE
             "key": attempt.key, "signers": attempt.signers,
         }))
     };
-    let add_signed = |attempt: u32, raw: &Bytes, transaction: &str| {
+    let add_signed = |attempt: u32, raw: &Bytes, transaction: &Txid| {
         let signed = json!({
             "raw": raw, "txid": transaction, "signed_at": happened.time,
         });

@@ -149,7 +149,7 @@ fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
         }
         1..=3 => {
             let reason = "it reverted".to_owned();
-            let block = BlockRef { height: 9, hash: "00".to_owned() };
+            let block = BlockRef { height: 9, hash: "00".into() };
             let fee = strongroom_domain::Amount::new(500);
             let transfer = transfer(n);
             let attempt = 1;

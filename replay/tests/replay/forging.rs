@@ -151,7 +151,7 @@ async fn a_signed_transaction_is_what_was_authorised() {
     };
     let other = with(|signed| *signed.raw.0.last_mut().unwrap() ^= 1);
     assert_refused(&dir, &other, Fault::Violation);
-    let other = with(|signed| signed.transaction = "ab".repeat(32));
+    let other = with(|signed| signed.transaction = "ab".repeat(32).into());
     assert_refused(&dir, &other, Fault::Violation);
 }
 
@@ -195,7 +195,7 @@ async fn verify_payments_with(nonces: [u64; 2]) -> (i32, String) {
         let unsigned = unsigned_tx(&intent, account_nonce);
         ledger.authorize_attempt(n, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
         let SignedTx { raw, id } = signed_tx_with_nonce(&unsigned, ETH_SEED, nonce);
-        ledger.record_signed(n, raw, id).unwrap();
+        ledger.record_signed(n, raw, id.to_string()).unwrap();
     }
     verify(&ledger).await
 }

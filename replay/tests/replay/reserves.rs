@@ -382,7 +382,7 @@ async fn what_was_on_its_way_explains_what_a_wallet_lacks() {
     let unsigned = unsigned_tx(&intent, 0);
     ledger.authorize_attempt(1, 1, unsigned.to_bytes(), HIGHEST_COST).unwrap();
     let SignedTx { raw, id } = signed_tx(&unsigned, ETH_SEED);
-    ledger.record_signed(1, raw, id).unwrap();
+    ledger.record_signed(1, raw, id.to_string()).unwrap();
     open_epoch(&mut ledger);
     // The chain took the payment before the log knew, and this deposit after the block that was counted.
     ledger.receive(ETH, 10, MONEY);

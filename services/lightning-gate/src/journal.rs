@@ -10,7 +10,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 use strongroom_chains::lightning::gate::{Arrival, Event, Progress, beginning};
-use strongroom_domain::{Address, Amount, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, BlockHash, deposit::BlockRef};
 
 const SCHEMA: &str = "
     PRAGMA journal_mode = WAL;
@@ -107,7 +107,8 @@ fn amount(row: &Row<'_>, column: usize) -> Result<Amount> {
 fn block(row: &Row<'_>, column: usize) -> Result<BlockRef> {
     let number: i64 = row.get(column)?;
     let height = u64::try_from(number).unwrap_or_default();
-    Ok(BlockRef { height, hash: row.get(column.saturating_add(1))? })
+    let hash: String = row.get(column.saturating_add(1))?;
+    Ok(BlockRef { height, hash: hash.into() })
 }
 
 fn text<T: std::str::FromStr>(row: &Row<'_>, column: usize) -> Result<Option<T>>
@@ -144,7 +145,7 @@ fn event(row: &Row<'_>) -> Result<Event> {
         None => None,
     };
     let previous: Option<String> = row.get(5)?;
-    let previous = previous.unwrap_or_else(|| beginning().hash);
+    let previous = previous.map_or_else(|| beginning().hash, BlockHash::from);
     Ok(Event { at: block(row, 0)?, previous, arrival })
 }
 
@@ -382,8 +383,8 @@ mod tests {
         let journal = Journal::open(&folder.path().join("journal.db")).unwrap();
         let event = |number| journal.event(number).unwrap();
         assert_eq!(event(1).unwrap().previous, beginning().hash);
-        let at = BlockRef { height: 2, hash: "bb".to_owned() };
-        let expected = Event { at: at.clone(), previous: "aa".to_owned(), arrival: Some(second) };
+        let at = BlockRef { height: 2, hash: "bb".into() };
+        let expected = Event { at: at.clone(), previous: "aa".into(), arrival: Some(second) };
         assert_eq!((event(2), event(3)), (Some(expected), None));
         assert_eq!(journal.last().unwrap(), (at, Amount::new(570)));
         assert_eq!(journal.last_payment(false).unwrap().as_deref(), Some("hash-1"));

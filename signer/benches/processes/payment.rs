@@ -58,7 +58,7 @@ impl Cluster {
         let context = Context::of(&self.ledger.state, wallet.id).unwrap();
         let change = family(wallet.network).unwrap().change(&context, &signed.raw).unwrap();
         self.ledger.run(Command::RecordSigned { transfer, signed });
-        let block = BlockRef { height: 9, hash: "0".repeat(64) };
+        let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
         let fee = match wallet.network.funds() {
             FundsModel::Outputs => FEE,
             FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {

@@ -90,7 +90,8 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         fee_cap: Amount::new(100_000),
     };
     let plan = Plan { inputs: vec![coin], change, fee: Amount::new(1_000) };
-    build(chain, descriptor, &intent, &plan, CHANGE, |coin| raw.get(&*coin.txid).cloned()).unwrap()
+    build(chain, descriptor, &intent, &plan, CHANGE, |coin| raw.get(coin.txid.as_str()).cloned())
+        .unwrap()
 }
 
 #[test]

@@ -143,7 +143,7 @@ impl TestWallet {
             amount,
             origin: Origin::Payment,
             place,
-            block: BlockRef { height: 7, hash: txid.clone() },
+            block: BlockRef { height: 7, hash: txid.clone().into() },
             senders: Some([strange_address(self.network)].into()),
         };
         let coin = Coin::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);

@@ -149,7 +149,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Coin, Bytes) {
     let asset = NETWORK.native_asset();
     let amount = Amount::new(COIN);
     let coin = Coin::new(place.parse().unwrap(), amount, DEPOSIT);
-    let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string() };
+    let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string().into() };
     let deposit = DepositId::of(NETWORK, &place);
     let wallet = WALLET;
     let account = ACCOUNT;

@@ -31,7 +31,7 @@ use crate::{
 };
 
 pub(crate) fn block() -> BlockRef {
-    BlockRef { height: 7, hash: "7".repeat(64) }
+    BlockRef { height: 7, hash: "7".repeat(64).into() }
 }
 
 impl Heist {

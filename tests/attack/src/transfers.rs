@@ -236,7 +236,7 @@ impl Heist {
         spare.shuffle(&mut self.random);
         if !self.cheats() {
             spare.sort_by_key(|coin| {
-                (first.contains(&&*coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
+                (first.contains(&&coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
             });
         }
         let sum = |inputs: &[Coin]| {

@@ -197,7 +197,7 @@ fn a_real_validator_refuses_to_pay_twice() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = strongroom.networks.solana().client();
     let submit = |raw: &[u8]| {
-        let signed = SignedTx { id: id.clone(), raw: Bytes(raw.to_vec()) };
+        let signed = SignedTx { id: id.clone().into(), raw: Bytes(raw.to_vec()) };
         runtime.block_on(client.submit(&signed, 0)).unwrap()
     };
     let refusal = |raw: &[u8]| match submit(raw) {

@@ -124,8 +124,9 @@ impl CoreNode {
             "getmempoolinfo" => json!({ "mempoolminfee": 0, "minrelaytxfee": 0 }),
             "estimatesmartfee" => json!({}),
             "getrawtransaction" => {
-                let number =
-                    transactions.iter().position(|(transaction, _)| *parameter == transaction.id);
+                let number = transactions
+                    .iter()
+                    .position(|(transaction, _)| *parameter == transaction.id.as_str());
                 let Some(number) = number else { return refuse(-5, "no such transaction") };
                 if request["params"][1] == json!(0) {
                     json!(transactions[number].1)
@@ -135,7 +136,7 @@ impl CoreNode {
             }
             "gettxout" => {
                 let is_requested = |coin: &OutPoint| {
-                    *parameter == *coin.txid && request["params"][1] == json!(coin.vout)
+                    *parameter == coin.txid.as_str() && request["params"][1] == json!(coin.vout)
                 };
                 let is_spent = transactions
                     .iter()
@@ -170,8 +171,10 @@ impl CoreNode {
 
 /// A transaction in a block's whole form, without its outputs.
 fn whole(transaction: &SignedView, raw: &str) -> Value {
-    let inputs =
-        transaction.spends.iter().map(|coin| json!({ "txid": &*coin.txid, "vout": coin.vout }));
+    let inputs = transaction
+        .spends
+        .iter()
+        .map(|coin| json!({ "txid": coin.txid.as_str(), "vout": coin.vout }));
     json!({ "txid": transaction.id, "vin": inputs.collect::<Vec<_>>(), "vout": [], "hex": raw })
 }
 

@@ -232,7 +232,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
         ledger: Amount::new(5),
         chain: Amount::new(10),
         address: None,
-        block: BlockRef { height: 4, hash: "ff".repeat(32) },
+        block: BlockRef { height: 4, hash: "ff".repeat(32).into() },
     };
     let difference_found = DifferenceFound { difference, kind, owner };
     let run = async |command| bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
@@ -348,7 +348,7 @@ impl SignedTransfer {
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
         bus.run(Command::RecordSigned { transfer, signed }).await;
-        Self { bus, transfer, transaction, fee }
+        Self { bus, transfer, transaction: transaction.to_string(), fee }
     }
 
     /// Starts a node that takes the transaction into block 2.
@@ -421,10 +421,17 @@ impl Scenario for UndonePayment {
         let node = signed.accepting_node(log).await;
         let SignedTransfer { bus, transfer, transaction, fee } = signed;
         bus.run(Command::RecordBroadcast { transfer, attempt: 1 }).await;
-        let block = BlockRef { height: 2, hash: "ff".repeat(32) };
+        let block = BlockRef { height: 2, hash: "ff".repeat(32).into() };
         let paid = Amount::new(1_000);
-        let confirmed =
-            Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };
+        let confirmed = Confirmed {
+            attempt: 1,
+            child: None,
+            transaction: transaction.into(),
+            vout: 0,
+            block,
+            paid,
+            fee,
+        };
         bus.run(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).await;
         Self { node, transfer }
     }
@@ -434,7 +441,7 @@ impl Scenario for UndonePayment {
     }
 
     fn is_complete(&self, bus: &Bus) -> bool {
-        bus.read(|state| matches!(&state.transfers[&self.transfer], Transfer::Confirmed(payment) if payment.confirmed.block.hash == format!("{:064x}", 3)))
+        bus.read(|state| matches!(&state.transfers[&self.transfer], Transfer::Confirmed(payment) if payment.confirmed.block.hash.as_str() == format!("{:064x}", 3)))
     }
 
     async fn check(&self, log: &FaultyLog) {
@@ -575,7 +582,7 @@ impl Scenario for SignedTwice {
         let chain = CoreNode::of(CASH);
         chain.answer(&json!({ "method": "sendrawtransaction", "params": [submitted.raw] }));
         let node = Node::start(log, move |request| chain.answer(request)).await;
-        Self { node, transfer, transaction: submitted.id }
+        Self { node, transfer, transaction: submitted.id.to_string() }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
@@ -583,7 +590,7 @@ impl Scenario for SignedTwice {
     }
 
     fn is_complete(&self, bus: &Bus) -> bool {
-        bus.read(|state| matches!(&state.transfers[&self.transfer], Transfer::Confirmed(payment) if payment.confirmed.transaction == self.transaction))
+        bus.read(|state| matches!(&state.transfers[&self.transfer], Transfer::Confirmed(payment) if payment.confirmed.transaction.as_str() == self.transaction))
     }
 
     async fn check(&self, log: &FaultyLog) {

@@ -15,7 +15,7 @@ use strongroom_domain::transfer::{
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
-    Amount, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, decide,
+    Amount, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, Txid, decide,
 };
 use strongroom_domain_testkit::builders;
 
@@ -173,7 +173,7 @@ impl Append {
                 let signed = AttemptSigned {
                     attempt: number,
                     raw: transaction::bytes(tx),
-                    transaction: format!("{tx:064x}"),
+                    transaction: format!("{tx:064x}").into(),
                 };
                 Command::RecordSigned { transfer: cast::transfer(transfer), signed }
             }
@@ -234,7 +234,7 @@ fn authorise(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) ->
 }
 
 /// The last signed attempt that cancels the payment, or that pays somebody if not `cancels`.
-fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, String)> {
+fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, Txid)> {
     let attempts = state.transfers.get(&cast::transfer(transfer))?.attempts()?;
     let mut last = None;
     for (number, signed) in &attempts.complete {
@@ -247,7 +247,7 @@ fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, Stri
 }
 
 fn block() -> BlockRef {
-    BlockRef { height: 2, hash: "11".repeat(32) }
+    BlockRef { height: 2, hash: "11".repeat(32).into() }
 }
 
 fn confirm(state: &State, transfer: u8) -> Option<Command> {
@@ -255,7 +255,7 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
     let confirmed = Confirmed {
         attempt,
         child: None,
-        transaction,
+        transaction: transaction.into(),
         vout: 0,
         block: block(),
         paid: Amount::new(cast::AMOUNT),
@@ -268,7 +268,7 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
 fn abandoned(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
-    let abandoned = Abandoned { attempt, transaction, block: block(), fee };
+    let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(), fee };
     let transfer = cast::transfer(transfer);
     Some(Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
 }

@@ -179,7 +179,7 @@ fn funding() -> Vec<Command> {
             amount: Amount::new(COIN),
             origin: Origin::Payment,
             place: outpoint(coin).to_string(),
-            block: BlockRef { height: 1, hash: "00".repeat(32) },
+            block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             senders: None,
         };
         commands.push(Command::SeeDeposit { deposit, seen });

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use strongroom_chains::bitcoin::{Chain, Destination, address_of_script, decode_signed};
 use strongroom_domain::deposit::{BlockRef, MAX_SENDERS, Origin};
 use strongroom_domain::wallet::OutPoint;
-use strongroom_domain::{Address, Amount, Bytes, Rounding};
+use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
 use super::amount::base_units;
 use crate::hash::Hash;
@@ -20,9 +20,9 @@ use crate::port::{self, Arrival, IsOurs};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
     pub height: u64,
-    pub hash: String,
+    pub hash: BlockHash,
     /// `None` for the genesis block.
-    pub previous: Option<String>,
+    pub previous: Option<BlockHash>,
     /// In the block's order. The first one pays the miner.
     pub transactions: Vec<Transaction>,
 }
@@ -70,7 +70,7 @@ impl Block {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    pub id: String,
+    pub id: Txid,
     /// Without the input of a coinbase transaction.
     pub inputs: Vec<OutPoint>,
     /// For each input, the destination whose coins it has spent. `None` if neither the node nor the input tells it.
@@ -88,7 +88,10 @@ impl Transaction {
             format!("transaction {} lacks the field hex, which shows CashTokens", self.id)
         })?;
         let Ok(signed) = decode_signed(chain, raw.as_slice()) else {
-            tracing::error!(transaction = self.id, "an unreadable transaction isn't credited");
+            tracing::error!(
+                transaction = self.id.as_str(),
+                "an unreadable transaction isn't credited"
+            );
             self.outputs.clear();
             return Ok(());
         };
@@ -118,11 +121,11 @@ pub struct Output {
 /// The response to `getblock`. Ignores unknown fields, because node versions add some.
 #[derive(Deserialize)]
 pub(super) struct Response {
-    hash: Hash,
+    hash: Hash<BlockHash>,
     confirmations: i64,
     height: u64,
     #[serde(rename = "previousblockhash")]
-    previous: Option<Hash>,
+    previous: Option<Hash<BlockHash>>,
     #[serde(rename = "tx")]
     core: Option<Vec<TransactionResponse>>,
     #[serde(rename = "rawtx")]
@@ -131,7 +134,7 @@ pub(super) struct Response {
 
 #[derive(Deserialize)]
 pub(super) struct TransactionResponse {
-    txid: Hash,
+    txid: Hash<Txid>,
     hex: Option<String>,
     vin: Vec<InputResponse>,
     vout: Vec<OutputResponse>,
@@ -140,7 +143,7 @@ pub(super) struct TransactionResponse {
 #[derive(Deserialize)]
 struct InputResponse {
     /// `None` for coinbases, and for inputs in Litecoin's extension block.
-    txid: Option<Hash>,
+    txid: Option<Hash<Txid>>,
     vout: Option<u32>,
     /// The spent output, with verbosity 3.
     prevout: Option<SpentResponse>,
@@ -200,11 +203,11 @@ pub(super) struct ScriptResponse {
 /// blocks.
 pub(super) fn read(
     response: Response,
-    expected: &str,
+    expected: &BlockHash,
     chain: &Chain,
 ) -> Result<Option<Block>, String> {
     let Hash(hash) = response.hash;
-    if hash != expected {
+    if hash != *expected {
         return Err(format!("asked for block {expected}, but the answer is block {hash}"));
     }
     if response.confirmations < 1 {
@@ -228,7 +231,7 @@ pub(super) fn transaction(response: TransactionResponse) -> Transaction {
     let spent = response.vin.iter().map(InputResponse::spent).collect();
     let inputs = response.vin.into_iter().filter_map(|input| {
         let Hash(txid) = input.txid?;
-        Some(OutPoint { txid: txid.into(), vout: input.vout? })
+        Some(OutPoint { txid, vout: input.vout? })
     });
     let mut outputs = Vec::with_capacity(response.vout.len());
     for output in response.vout {
@@ -238,7 +241,7 @@ pub(super) fn transaction(response: TransactionResponse) -> Transaction {
         if let Some(output) = output.read() {
             outputs.push(output);
         } else {
-            tracing::error!(transaction = id, "an unreadable output isn't credited");
+            tracing::error!(transaction = id.as_str(), "an unreadable output isn't credited");
         }
     }
     let raw = response.hex.and_then(|text| hex::decode(text).ok()).map(Bytes);
@@ -254,7 +257,7 @@ mod tests {
     const HASH: &str = "6958dce1e800ad1ae807a6d54e2d954cae1bd347b255eb7f53d33b88d7cd172b";
 
     fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
-        super::read(response, expected, Chain::of(Network::LITECOIN_REGTEST).unwrap())
+        super::read(response, &expected.into(), Chain::of(Network::LITECOIN_REGTEST).unwrap())
     }
 
     fn response(vin: &str, vout: &str, confirmations: i64) -> Response {
@@ -302,7 +305,7 @@ mod tests {
                 json!({ "hash": HASH, "confirmations": 1, "height": 2, "rawtx": [transaction] });
             let chain = Chain::of(Network::BITCOIN_CASH_REGTEST).unwrap();
             let response = serde_json::from_str(&block.to_string()).unwrap();
-            let block = super::read(response, HASH, chain).ok()?.unwrap();
+            let block = super::read(response, &HASH.into(), chain).ok()?.unwrap();
             Some(
                 block.transactions[0].outputs.iter().map(|output| output.index).collect::<Vec<_>>(),
             )

@@ -53,7 +53,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
 use strongroom_domain::{
-    Bytes, Tokens,
+    BlockHash, Bytes, Tokens, Txid,
     deposit::BlockRef,
     wallet::{OutPoint, SingleUse},
 };
@@ -90,15 +90,15 @@ impl BitcoinNode {
         struct ChainInfo {
             blocks: u64,
             #[serde(rename = "bestblockhash")]
-            best: Hash,
+            best: Hash<BlockHash>,
         }
         let info: ChainInfo = self.rpc.ask("getblockchaininfo", json!([])).await?;
         Ok(BlockRef { height: info.blocks, hash: info.best.0 })
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
-    pub async fn block_hash(&self, height: u64) -> Result<Option<String>, NodeError> {
-        let answer = self.rpc.ask::<Hash>("getblockhash", json!([height])).await;
+    pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        let answer = self.rpc.ask::<Hash<BlockHash>>("getblockhash", json!([height])).await;
         let is_above_tip =
             |code, message: &str| code == -8 || (code == -1 && message.contains("out of range"));
         Ok(absent_if(answer, is_above_tip)?.map(|hash| hash.0))
@@ -106,7 +106,7 @@ impl BitcoinNode {
 
     /// The block with this hash. `None` if the node doesn't have it, or it is not on the best
     /// chain.
-    pub async fn block(&self, hash: &str) -> Result<Option<Block>, NodeError> {
+    pub async fn block(&self, hash: &BlockHash) -> Result<Option<Block>, NodeError> {
         // With 3, Bitcoin Core also says what each input has spent. Litecoin Core takes it for 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
         let answer = self.rpc.ask("getblock", json!([hash, verbosity])).await;
@@ -134,7 +134,7 @@ impl ChainNode for BitcoinNode {
         Box::pin(Self::tip(self))
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(Self::block_hash(self, height))
     }
 
@@ -161,7 +161,7 @@ impl ChainNode for BitcoinNode {
         Box::pin(Self::submit(self, signed, since))
     }
 
-    fn status<'a>(&'a self, id: &'a str, since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id, since))
     }
 

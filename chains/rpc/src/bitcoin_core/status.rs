@@ -9,7 +9,7 @@
 
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::{BlockHash, Txid, deposit::BlockRef};
 
 use super::{BitcoinNode, absent_if, off_chain_is_absent};
 use crate::hash::Hash;
@@ -27,9 +27,9 @@ pub(super) struct Header {
     pub(super) height: u64,
     confirmations: i64,
     #[serde(rename = "previousblockhash")]
-    previous: Option<Hash>,
+    previous: Option<Hash<BlockHash>>,
     #[serde(default)]
-    tx: Vec<Hash>,
+    tx: Vec<Hash<Txid>>,
 }
 
 impl BitcoinNode {
@@ -37,7 +37,7 @@ impl BitcoinNode {
     /// from the tip down to 100 blocks below `since`.
     pub async fn transaction_status(
         &self,
-        id: &str,
+        id: &Txid,
         since: u64,
     ) -> Result<TransactionStatus, NodeError> {
         let lowest = since.saturating_sub(REORG_MARGIN);
@@ -61,10 +61,10 @@ impl BitcoinNode {
 }
 
 /// Looks in the memory pool, and in the index if there is one.
-async fn indexed(node: &BitcoinNode, id: &str) -> Result<Option<TransactionStatus>, NodeError> {
+async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStatus>, NodeError> {
     #[derive(Deserialize)]
     struct Response {
-        blockhash: Option<Hash>,
+        blockhash: Option<Hash<BlockHash>>,
     }
     let answer = node.rpc.ask::<Response>("getrawtransaction", json!([id, 1])).await;
     let block = match absent_if(answer, |code, _| code == -5)? {
@@ -90,7 +90,7 @@ async fn indexed(node: &BitcoinNode, id: &str) -> Result<Option<TransactionStatu
 /// Searches the blocks from the tip down to the height `lowest`.
 async fn search(
     node: &BitcoinNode,
-    id: &str,
+    id: &Txid,
     tip: &BlockRef,
     lowest: u64,
 ) -> Result<Option<BlockRef>, NodeError> {
@@ -105,7 +105,7 @@ async fn search(
             let reason = format!("block {block} at height {height}, expected {expected}");
             return Err(node.rpc.malformed("getblock", &reason));
         }
-        if header.tx.iter().any(|hash| hash.0 == id) {
+        if header.tx.iter().any(|hash| hash.0 == *id) {
             return Ok(Some(BlockRef { height, hash: block }));
         }
         if height <= lowest {

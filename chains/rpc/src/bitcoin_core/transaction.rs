@@ -10,16 +10,13 @@ use super::{
 use crate::{IsOurs, NodeError, TransactionStatus, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, btree_map::Entry};
 use strongroom_chains::bitcoin::{Destination, address_of_script};
-use strongroom_domain::{Bytes, deposit::MAX_SENDERS, wallet::OutPoint};
+use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SENDERS, wallet::OutPoint};
 
 impl BitcoinNode {
     /// A transaction in the memory pool or a block. `since` as in [`Self::transaction_status`].
-    pub async fn transaction(&self, id: &str, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
+    pub async fn transaction(&self, id: &Txid, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
         if let Some(raw) = fetch(self, json!([id, 0])).await? {
             return Ok(Some(raw));
         }
@@ -33,10 +30,10 @@ impl BitcoinNode {
     pub async fn previous(&self, coin: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
         #[derive(Deserialize)]
         struct Unspent {
-            bestblock: Hash,
+            bestblock: Hash<BlockHash>,
             confirmations: u64,
         }
-        let id = &*coin.txid;
+        let id = &coin.txid;
         if let Some(raw) = fetch(self, json!([id, 0])).await? {
             return Ok(Some(raw));
         }
@@ -56,7 +53,7 @@ impl BitcoinNode {
 
     /// Whether the UTXO exists and nothing in the memory pool spends it.
     pub async fn is_unspent(&self, coin: &OutPoint) -> Result<bool, NodeError> {
-        let request = json!([&*coin.txid, coin.vout, true]);
+        let request = json!([coin.txid, coin.vout, true]);
         let output: Option<IgnoredAny> = self.rpc.ask("gettxout", request).await?;
         Ok(output.is_some())
     }
@@ -79,7 +76,7 @@ pub(super) async fn name_senders(
     is_ours: IsOurs<'_>,
 ) -> Result<(), NodeError> {
     // Many inputs can have spent outputs of the same large transaction.
-    let mut fetched: BTreeMap<Arc<str>, Vec<Output>> = BTreeMap::new();
+    let mut fetched: BTreeMap<Txid, Vec<Output>> = BTreeMap::new();
     for transaction in &mut block.transactions {
         let missing = transaction.spent.iter().filter(|spent| spent.is_none()).count();
         // Coinbases and confidential inputs have no outpoint.
@@ -112,11 +109,11 @@ pub(super) async fn name_senders(
 
 /// The outputs of a transaction in the node's index. Empty if it isn't there, or can't be read, because
 /// one odd transaction must not hold up the block.
-async fn outputs_of(node: &BitcoinNode, id: &str) -> Result<Vec<Output>, NodeError> {
+async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
     match node.rpc.ask::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
         Ok(answer) => {
             let transaction = block::transaction(answer);
-            Ok(if transaction.id == id { transaction.outputs } else { Vec::new() })
+            Ok(if transaction.id == *id { transaction.outputs } else { Vec::new() })
         }
         Err(NodeError::Rejected { .. } | NodeError::Malformed { .. }) => Ok(Vec::new()),
         Err(error @ (NodeError::Unavailable { .. } | NodeError::WrongChain { .. })) => Err(error),
@@ -134,7 +131,7 @@ pub(super) async fn spender(
     if !node.chain.cash {
         return Ok(None);
     }
-    let request = json!([&*spent.txid, spent.vout, false]);
+    let request = json!([spent.txid, spent.vout, false]);
     if node.rpc.ask::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
         return Ok(None);
     }

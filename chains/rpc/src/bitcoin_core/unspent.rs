@@ -11,7 +11,9 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 use std::time::Duration;
 use strongroom_chains::bitcoin::address_of_script;
-use strongroom_domain::{Address, Amount, Rounding, deposit::BlockRef, wallet::OutPoint};
+use strongroom_domain::{
+    Address, Amount, BlockHash, Rounding, Txid, deposit::BlockRef, wallet::OutPoint,
+};
 
 const SCAN: &str = "scantxoutset";
 const LOOK_UP: &str = "gettxout";
@@ -22,13 +24,13 @@ const SCAN_TIME_LIMIT: Duration = Duration::from_hours(6);
 struct Response {
     success: bool,
     height: Option<u64>,
-    bestblock: Option<Hash>,
+    bestblock: Option<Hash<BlockHash>>,
     unspents: Vec<Unspent>,
 }
 
 #[derive(Deserialize)]
 struct Unspent {
-    txid: Hash,
+    txid: Hash<Txid>,
     vout: u32,
     amount: Box<RawValue>,
     #[serde(rename = "scriptPubKey")]
@@ -76,7 +78,7 @@ pub(super) async fn scan(
     let mut held = Vec::with_capacity(response.unspents.len());
     // A UTXO with CashTokens isn't counted, because spending it would burn its tokens.
     for unspent in response.unspents.into_iter().filter(|unspent| unspent.tokens.is_none()) {
-        let outpoint = OutPoint { txid: unspent.txid.0.into(), vout: unspent.vout };
+        let outpoint = OutPoint { txid: unspent.txid.0, vout: unspent.vout };
         let confirmations = at.height.saturating_add(1).saturating_sub(unspent.height);
         let read = utxo(node, outpoint, &unspent.amount, &unspent.script, confirmations);
         held.extend(read.map_err(|reason| malformed(&reason))?);
@@ -115,7 +117,7 @@ pub(super) async fn look_up(
     let mut held = Vec::with_capacity(coins.len());
     for (number, coin) in coins.iter().enumerate() {
         node.progress.set(number, coins.len());
-        let request = json!([&*coin.txid, coin.vout, false]);
+        let request = json!([coin.txid, coin.vout, false]);
         let Some(output) = node.rpc.ask::<Option<Output>>(LOOK_UP, request).await? else {
             continue;
         };

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::cardano::asset_named;
 use strongroom_domain::{
-    Address, Amount, Network, Spends, Sums, Tokens,
+    Address, Amount, BlockHash, Network, Spends, Sums, Tokens, Txid,
     deposit::{BlockRef, DepositSeen, MAX_SENDERS, Origin},
     wallet::OutPoint,
 };
@@ -25,7 +25,7 @@ struct InvolvedAddress {
 
 #[derive(Deserialize)]
 struct TransactionId {
-    tx_hash: Hash,
+    tx_hash: Hash<Txid>,
 }
 
 #[derive(Deserialize)]
@@ -66,14 +66,14 @@ pub(super) struct Output {
     collateral: bool,
     reference_script_hash: Option<String>,
     #[serde(default)]
-    consumed_by_tx: Option<Hash>,
+    consumed_by_tx: Option<Hash<Txid>>,
 }
 
 /// An unspent output of an address.
 #[derive(Deserialize)]
 struct Unspent {
-    tx_hash: Hash,
-    block: Hash,
+    tx_hash: Hash<Txid>,
+    block: Hash<BlockHash>,
     #[serde(flatten)]
     output: Output,
 }
@@ -141,7 +141,11 @@ impl CardanoNode {
                     }
                     Err(unknown) => {
                         let place = output.index;
-                        tracing::error!(transaction = id, place, "a payment to us isn't credited");
+                        tracing::error!(
+                            transaction = id.as_str(),
+                            place,
+                            "a payment to us isn't credited"
+                        );
                         ignored.extend(unknown);
                     }
                 }
@@ -153,7 +157,7 @@ impl CardanoNode {
     }
 
     /// The outputs that a transaction has spent and created.
-    async fn contents(&self, id: &str) -> Result<Contents, NodeError> {
+    async fn contents(&self, id: &Txid) -> Result<Contents, NodeError> {
         let missing = || self.rpc.unavailable(format!("it lacks the transaction {id}"));
         let transaction: Option<TransactionResponse> = self.find(&format!("txs/{id}")).await?;
         let is_valid = transaction.ok_or_else(missing)?.valid_contract;
@@ -211,7 +215,7 @@ impl CardanoNode {
                     height
                 };
                 let Hash(txid) = unspent.tx_hash;
-                let outpoint = OutPoint { txid: txid.into(), vout: unspent.output.index };
+                let outpoint = OutPoint { txid, vout: unspent.output.index };
                 held.extend(sums.into_iter().map(|(asset, amount)| {
                     let address = address.clone();
                     let outpoint = Some(outpoint.clone());
@@ -231,7 +235,7 @@ impl CardanoNode {
 
 /// A payment for each asset of an output. Tokens come first ([`DepositSeen::place_in`]).
 fn payments_in<'a>(
-    transaction: &str,
+    transaction: &Txid,
     output: &Output,
     to: &'a Address,
     senders: Option<&'a BTreeSet<Address>>,
@@ -282,7 +286,7 @@ mod tests {
         let paid = output(&unit, None);
         let sums = paid.sums(NETWORK, &tokens).unwrap();
         let to = "addr1own".parse().unwrap();
-        let arrivals = payments_in("id", &paid, &to, None, sums);
+        let arrivals = payments_in(&"id".into(), &paid, &to, None, sums);
         let arrivals: Vec<_> = arrivals
             .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place))
             .collect();

@@ -18,7 +18,7 @@ use strongroom_chains::{
     self as chains, SignedTx,
     cardano::{Quote, has_script},
 };
-use strongroom_domain::{Address, Network, Spends, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
 /// One answer has at most so many entries of a list.
 const PAGE_SIZE: usize = 100;
@@ -32,12 +32,12 @@ pub struct CardanoNode {
 
 #[derive(Deserialize)]
 struct BlockResponse {
-    hash: Hash,
+    hash: Hash<BlockHash>,
     /// `None` for the first block.
     height: Option<u64>,
     /// `None` for blocks of the first years.
     slot: Option<u64>,
-    previous_block: Option<Hash>,
+    previous_block: Option<Hash<BlockHash>>,
 }
 
 #[derive(Deserialize)]
@@ -50,7 +50,7 @@ struct Parameters {
 
 #[derive(Deserialize)]
 struct TransactionResponse {
-    block: Hash,
+    block: Hash<BlockHash>,
     block_height: u64,
     /// False if a script failed. Then only the collateral was spent.
     valid_contract: bool,
@@ -101,7 +101,7 @@ impl CardanoNode {
         Ok((BlockRef { height, hash }, slot))
     }
 
-    async fn transaction_status(&self, id: &str) -> Result<TransactionStatus, NodeError> {
+    async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         let transaction: Option<TransactionResponse> = self.find(&format!("txs/{id}")).await?;
         let Some(TransactionResponse { block: Hash(hash), block_height: height, valid_contract }) =
             transaction
@@ -125,7 +125,7 @@ impl ChainNode for CardanoNode {
         Box::pin(async move { Ok(self.last_block().await?.0) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(async move {
             let block: Option<BlockResponse> = self.find(&format!("blocks/{height}")).await?;
             Ok(block.map(|block| block.hash.0))
@@ -164,7 +164,7 @@ impl ChainNode for CardanoNode {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 

@@ -29,7 +29,7 @@ impl CardanoNode {
             self.rpc.post(METHOD, "application/cbor", signed.raw.0.clone()).await?;
         let message = String::from_utf8_lossy(&body);
         if status == 200 {
-            return self.rpc.accepted(METHOD, message.trim().trim_matches('"'), signed);
+            return self.rpc.accepted(METHOD, &message.trim().trim_matches('"').into(), signed);
         }
         // For example, the status is 425 if the node's memory pool is full.
         let unknown = || format!("it answers HTTP {status}: {}", shorten(&message));

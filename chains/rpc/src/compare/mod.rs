@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Asset, DepositId, Network, State, Sums, TransferId, WalletId,
+    AccountId, Address, Amount, Asset, DepositId, Network, State, Sums, TransferId, Txid, WalletId,
     deposit::{BlockRef, Deposit, DepositSeen},
     reconciliation::{About, DifferenceKind},
     transfer::{Attempts, Transfer},
@@ -157,10 +157,10 @@ async fn spent_by_us(
         }
     }
     let outpoints = held.iter().filter_map(|held| held.outpoint.as_ref());
-    let with_change: BTreeSet<&str> = outpoints.map(|outpoint| &*outpoint.txid).collect();
+    let with_change: BTreeSet<&Txid> = outpoints.map(|outpoint| &outpoint.txid).collect();
     for (txids, inputs) in inputs_by_txids {
         // Change proves a transaction at any depth, also on a node without a transaction index.
-        let mut is_ours = txids.iter().any(|txid| with_change.contains(txid.as_str()));
+        let mut is_ours = txids.iter().any(|txid| with_change.contains(txid));
         for txid in &txids {
             is_ours = is_ours || node.status(txid, height).await? != TransactionStatus::Unknown;
         }
@@ -283,7 +283,7 @@ struct RecordedCoins {
     native: Asset,
     coins: BTreeMap<OutPoint, (Sums, CoinLocation)>,
     /// Our transactions that the chain may take. Their change is ours.
-    transactions: BTreeSet<String>,
+    transactions: BTreeSet<Txid>,
 }
 
 /// Where a UTXO is, by the log.
@@ -552,7 +552,7 @@ impl RecordedCoins {
         for Held { outpoint, asset, amount, confirmations, .. } in held {
             let Some(outpoint) = outpoint else { continue };
             let is_expected = self.coins.contains_key(outpoint)
-                || self.transactions.contains(&*outpoint.txid)
+                || self.transactions.contains(&outpoint.txid)
                 || *confirmations < u64::from(required)
                 || is_recorded(outpoint);
             if !is_expected {
@@ -564,7 +564,7 @@ impl RecordedCoins {
 }
 
 /// The ids of a transfer's transactions that its chain may take.
-fn transactions(state: &State, transfer: TransferId) -> BTreeSet<String> {
+fn transactions(state: &State, transfer: TransferId) -> BTreeSet<Txid> {
     let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
     let complete = attempts.into_iter().flat_map(|attempts| attempts.complete.values());
     complete.map(|attempt| attempt.signed.transaction.clone()).collect()
@@ -575,7 +575,7 @@ enum UtxoUse {
     Free,
     /// A transfer has reserved it. `txids` are those of its signed attempts, if any.
     Reserved {
-        txids: BTreeSet<String>,
+        txids: BTreeSet<Txid>,
     },
     /// A confirmed transfer has spent it, or a reorg has reverted it.
     Removed,

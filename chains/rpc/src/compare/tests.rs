@@ -131,7 +131,7 @@ impl WalletLog {
             signers: vec![SignerId(Uuid::from_u128(7))],
         });
         let raw = Bytes(vec![2]);
-        let transaction = transaction.txid.to_string();
+        let transaction = transaction.txid.clone();
         self.transfer(AttemptSigned { attempt: 1, raw, transaction });
     }
 
@@ -199,7 +199,7 @@ async fn gap_after_scan(
 }
 
 fn block() -> BlockRef {
-    BlockRef { height: 9, hash: "09".repeat(32) }
+    BlockRef { height: 9, hash: "09".repeat(32).into() }
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
         amount: Amount::new(70),
         origin: Origin::Payment,
         place,
-        block: BlockRef { height: 1, hash: "00".repeat(32) },
+        block: BlockRef { height: 1, hash: "00".repeat(32).into() },
         senders: None,
     };
     (Stream::Deposit(deposit), seen)

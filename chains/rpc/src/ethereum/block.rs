@@ -5,7 +5,7 @@
 use serde::Deserialize;
 use strongroom_chains::parse_address;
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Network};
+use strongroom_domain::{Address, BlockHash, Network, Txid};
 
 use super::quantity::Quantity;
 use super::token::Log;
@@ -17,14 +17,14 @@ use crate::moved::units;
 #[serde(rename_all = "camelCase")]
 pub(super) struct Block {
     pub(super) number: Quantity<u64>,
-    pub(super) hash: Hash,
-    pub(super) parent_hash: Hash,
+    pub(super) hash: Hash<BlockHash>,
+    pub(super) parent_hash: Hash<BlockHash>,
     pub(super) transactions: Vec<Transaction>,
 }
 
 #[derive(Deserialize)]
 pub(super) struct Transaction {
-    pub(super) hash: Hash,
+    pub(super) hash: Hash<Txid>,
     pub(super) from: String,
     /// `None` if it creates a contract.
     pub(super) to: Option<String>,
@@ -50,21 +50,21 @@ pub(super) fn address(network: Network, text: &str) -> Result<Address, String> {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Outcome {
-    transaction_hash: Hash,
-    block_hash: Hash,
+    transaction_hash: Hash<Txid>,
+    block_hash: Hash<BlockHash>,
     /// `None` in blocks from before October 2017, when nobody could pay us.
     status: Option<Quantity>,
     pub(super) logs: Vec<Log>,
 }
 
 impl Outcome {
-    pub(super) fn id(&self) -> &str {
+    pub(super) fn id(&self) -> &Txid {
         &self.transaction_hash.0
     }
 
     /// Whether it is about this transaction in this block.
-    pub(super) fn is_of(&self, transaction: &str, block: &str) -> bool {
-        self.id() == transaction && self.block_hash.0 == block
+    pub(super) fn is_of(&self, transaction: &Txid, block: &BlockHash) -> bool {
+        self.id() == transaction && self.block_hash.0 == *block
     }
 
     pub(super) fn succeeded(&self) -> bool {
@@ -87,7 +87,7 @@ pub(super) struct Receipt {
 
 impl Receipt {
     /// False if the transaction `id` reverted. Fails if the receipt is another's, or doesn't clearly tell.
-    pub(super) fn succeeded(&self, id: &str) -> Result<bool, String> {
+    pub(super) fn succeeded(&self, id: &Txid) -> Result<bool, String> {
         match self.outcome.status {
             _ if self.outcome.id() != id => {
                 Err(format!("the receipt is that of {}", self.outcome.id()))

@@ -15,7 +15,7 @@ use strongroom_chains::{
     Payment,
     ethereum::{asset_of, read_transfer},
 };
-use strongroom_domain::{Address, Amount, Asset, Network, Sums, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Asset, Network, Sums, Tokens, Txid, deposit::BlockRef};
 
 /// Every node knows the balances of this many blocks. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
@@ -116,7 +116,7 @@ impl EthereumNode {
     pub(super) async fn taken_by_call(
         &self,
         caller: &Address,
-        id: &str,
+        id: &Txid,
         at: &BlockRef,
         tokens: &Tokens,
     ) -> Result<Option<Sums>, NodeError> {
@@ -223,7 +223,7 @@ impl EthereumNode {
         Ok(flows)
     }
 
-    async fn own_receipt(&self, id: &str, block: &Block) -> Result<Receipt, NodeError> {
+    async fn own_receipt(&self, id: &Txid, block: &Block) -> Result<Receipt, NodeError> {
         let receipt: Option<Receipt> = self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?;
         let is_in_block = |receipt: &Receipt| receipt.outcome.is_of(id, &block.hash.0);
         receipt.filter(is_in_block).ok_or_else(|| self.chain_changed())

@@ -28,7 +28,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
-use strongroom_domain::{Address, Amount, Intent, Spends, Sums, Token, Tokens, deposit::BlockRef};
+use strongroom_domain::{
+    Address, Amount, BlockHash, Intent, Spends, Sums, Token, Tokens, Txid, deposit::BlockRef,
+};
 
 const BY_NUMBER: &str = "eth_getBlockByNumber";
 const RECEIPT: &str = "eth_getTransactionReceipt";
@@ -60,7 +62,7 @@ impl EthereumNode {
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
-    pub async fn block_hash(&self, height: u64) -> Result<Option<String>, NodeError> {
+    pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
         Ok(self.header(json!(U64::from(height))).await?.map(|tip| tip.hash))
     }
 
@@ -73,11 +75,11 @@ impl EthereumNode {
 
     /// See [`ChainNode::status`]. Needs no height to search from, because Ethereum nodes index
     /// transactions. Nodes that prune their index forget old ones (geth after 2 350 000 blocks).
-    pub async fn transaction_status(&self, id: &str) -> Result<TransactionStatus, NodeError> {
+    pub async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         #[derive(Deserialize)]
         struct Response {
             #[serde(rename = "blockHash")]
-            block: Option<Hash>,
+            block: Option<Hash<BlockHash>>,
             #[serde(flatten)]
             call: token::TokenCall,
         }
@@ -125,7 +127,7 @@ impl EthereumNode {
         #[derive(Deserialize)]
         struct Header {
             number: Quantity<u64>,
-            hash: Hash,
+            hash: Hash<BlockHash>,
         }
         let header: Option<Header> = self.rpc.ask(BY_NUMBER, json!([block, false])).await?;
         Ok(header.map(|header| BlockRef { height: header.number.0, hash: header.hash.0 }))
@@ -162,7 +164,7 @@ impl EthereumNode {
             if let Some(to) = payee.filter(|_| outcome.succeeded()) {
                 let from = address(network, &transaction.from).map_err(malformed)?;
                 let paid = Payment { asset: network.native_asset(), to, amount: Amount::new(wei) };
-                payments.add(paid, id.clone(), Some([from].into()));
+                payments.add(paid, id.to_string(), Some([from].into()));
             }
         }
         self.add_unlogged(&block, &mut payments).await?;
@@ -186,9 +188,9 @@ impl EthereumNode {
     /// Takes a transaction's result out of `outcomes`, or asks for it. `None` if the node has none in this block.
     async fn outcome(
         &self,
-        id: &str,
+        id: &Txid,
         block: &Block,
-        outcomes: &mut BTreeMap<String, Outcome>,
+        outcomes: &mut BTreeMap<Txid, Outcome>,
     ) -> Result<Option<Outcome>, NodeError> {
         let outcome = match outcomes.remove(id) {
             Some(outcome) => Some(outcome),
@@ -209,7 +211,7 @@ impl EthereumNode {
     ///
     /// Some nodes lack this call, refuse long answers or never end them, or forget the last transaction. The caller
     /// asks for each transaction that is missing here.
-    async fn outcomes(&self, height: u64) -> Result<BTreeMap<String, Outcome>, NodeError> {
+    async fn outcomes(&self, height: u64) -> Result<BTreeMap<Txid, Outcome>, NodeError> {
         let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
             match self.rpc.ask("eth_getBlockReceipts", request).await {
@@ -217,7 +219,7 @@ impl EthereumNode {
                 answer => answer.unwrap_or_default(),
             };
         let outcomes = outcomes.unwrap_or_default().into_iter();
-        Ok(outcomes.map(|outcome| (outcome.id().to_owned(), outcome)).collect())
+        Ok(outcomes.map(|outcome| (outcome.id().clone(), outcome)).collect())
     }
 
     async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<Holdings>, NodeError> {
@@ -255,7 +257,7 @@ impl ChainNode for EthereumNode {
         Box::pin(Self::tip(self))
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(Self::block_hash(self, height))
     }
 
@@ -308,7 +310,7 @@ impl ChainNode for EthereumNode {
     fn tokens_taken<'a>(
         &'a self,
         caller: &'a Address,
-        id: &'a str,
+        id: &'a Txid,
         block: &'a BlockRef,
         tokens: &'a Tokens,
     ) -> Answer<'a, Option<Sums>> {
@@ -319,7 +321,7 @@ impl ChainNode for EthereumNode {
         Box::pin(Self::submit(self, signed))
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 

@@ -18,7 +18,7 @@ use strongroom_chains::{
     ethereum::{MovedToken, Transfer, asset_of, read_transfer},
     parse_address,
 };
-use strongroom_domain::{Address, Amount, Item, Network, Token};
+use strongroom_domain::{Address, Amount, Item, Network, Token, Txid};
 
 /// The signature hash of `Transfer`, which ERC-20 and ERC-721 share.
 const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
@@ -137,7 +137,7 @@ fn is_same(address: &Address, other: &Address) -> bool {
 /// Needs everything that a transaction has logged. The place of a token is its log's number among those of such
 /// events. Its number in the block would be another one after a reorganisation, and the same deposit could be
 /// credited again.
-pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &str, logs: &[Log]) {
+pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid, logs: &[Log]) {
     let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));
     let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
     for (number, log) in transfers.enumerate() {
@@ -351,7 +351,7 @@ mod tests {
             let log = serde_json::from_value(logged(CONTRACT, &topics, &[7, amount])).unwrap();
             let mut is_ours = |_: &Address| true;
             let mut payments = PaymentCollector::new(Network::POLYGON, &tokens, &mut is_ours);
-            add_tokens(&mut payments, "id", &[log]);
+            add_tokens(&mut payments, &"id".into(), &[log]);
             assert_eq!(payments.arrivals.len(), count, "{amount}");
         }
     }

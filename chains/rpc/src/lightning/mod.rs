@@ -19,7 +19,9 @@ use strongroom_chains::{
         },
     },
 };
-use strongroom_domain::{Address, Amount, Network, PaymentRequest, Tokens, deposit::BlockRef};
+use strongroom_domain::{
+    Address, Amount, BlockHash, Network, PaymentRequest, Tokens, Txid, deposit::BlockRef,
+};
 
 pub struct LightningNode {
     rpc: Transport,
@@ -71,7 +73,7 @@ impl LightningNode {
         self.get(&format!("events/{number}")).await.map(Some)
     }
 
-    async fn progress(&self, id: &str) -> Result<TransactionStatus, NodeError> {
+    async fn progress(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         Ok(match self.get(&format!("orders/{id}")).await? {
             // A failed order has had no effect, and can be submitted again.
             Progress::Unknown | Progress::Failed { .. } => TransactionStatus::Unknown,
@@ -100,7 +102,7 @@ impl ChainNode for LightningNode {
         Box::pin(async move { Ok(self.status().await?.last) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(async move {
             if height == 0 {
                 return Ok(Some(beginning().hash));
@@ -162,11 +164,11 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.progress(id))
     }
 
-    fn waits_for<'a>(&'a self, id: &'a str) -> Answer<'a, Option<Delay>> {
+    fn waits_for<'a>(&'a self, id: &'a Txid) -> Answer<'a, Option<Delay>> {
         Box::pin(async move {
             Ok(match self.get(&format!("orders/{id}")).await? {
                 Progress::Pending { waits_for: reason, action } => Some(Delay { reason, action }),

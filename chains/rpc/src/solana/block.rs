@@ -16,7 +16,7 @@ use strongroom_chains::{
     Payment,
     solana::{asset_of, parse, program, spell, token_account},
 };
-use strongroom_domain::{Address, Amount, Network, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, deposit::BlockRef};
 
 /// The slot has no block, because the validator whose turn it was made none, or the node lacks it. Nodes use the
 /// second code for old slots.
@@ -27,8 +27,8 @@ const NOT_YET: [i64; 2] = [-32_004, -32_014];
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Response {
-    blockhash: String,
-    previous_blockhash: String,
+    blockhash: BlockHash,
+    previous_blockhash: BlockHash,
     /// The slot of the block before it.
     parent_slot: u64,
     #[serde(default)]
@@ -126,7 +126,7 @@ impl SolanaNode {
 
     /// The hash of the block at this slot, or of the last one before it. `None` if the cluster hasn't
     /// finalised the slot.
-    pub(super) async fn hash_at(&self, slot: u64) -> Result<Option<String>, NodeError> {
+    pub(super) async fn hash_at(&self, slot: u64) -> Result<Option<BlockHash>, NodeError> {
         match self.slot(slot, "none").await? {
             Slot::Block(block) => Ok(Some(block.blockhash)),
             Slot::NotYet => Ok(None),
@@ -136,7 +136,7 @@ impl SolanaNode {
 
     /// The hash of the last block before a slot without one. The next block proves that the node lacks none: a
     /// node that was restarted from a snapshot does, and their deposits would never be credited.
-    async fn hash_before(&self, slot: u64) -> Result<String, NodeError> {
+    async fn hash_before(&self, slot: u64) -> Result<BlockHash, NodeError> {
         let lacks = || self.rpc.unavailable(format!("it lacks the block at slot {slot}"));
         let request = json!([slot, 1, { "commitment": "finalized" }]);
         let next: Vec<u64> = self.rpc.ask("getBlocksWithLimit", request).await?;

@@ -29,7 +29,8 @@ use strongroom_chains::{
     solana::{Quote, opened_account_indices, receipt},
 };
 use strongroom_domain::{
-    Address, Amount, Bytes, Network, Token, Tokens, deposit::BlockRef, wallet::SingleUse,
+    Address, Amount, BlockHash, Bytes, Network, Token, Tokens, Txid, deposit::BlockRef,
+    wallet::SingleUse,
 };
 
 /// The least that is offered for a compute unit, in millionths of a lamport. It is enough if the cluster
@@ -51,7 +52,7 @@ pub struct SolanaNode {
     network: Network,
     /// The blockhashes that were returned with fees, and the last block that can contain a transaction
     /// with each.
-    blockhashes: Mutex<VecDeque<(String, u64)>>,
+    blockhashes: Mutex<VecDeque<(BlockHash, u64)>>,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
 }
@@ -71,7 +72,7 @@ struct Context {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct LatestBlockhash {
-    blockhash: String,
+    blockhash: BlockHash,
     last_valid_block_height: u64,
 }
 
@@ -93,7 +94,7 @@ struct SignatureStatus {
 /// A transaction that names an account.
 #[derive(Deserialize)]
 struct Mention {
-    signature: String,
+    signature: Txid,
     err: Value,
 }
 
@@ -150,7 +151,7 @@ impl SolanaNode {
 
     /// See [`ChainNode::status`]. A failed transaction has changed nothing except for its fee, so it
     /// counts as unknown, and another attempt follows.
-    async fn transaction_status(&self, id: &str) -> Result<TransactionStatus, NodeError> {
+    async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
             self.rpc.ask("getSignatureStatuses", request).await?;
@@ -175,7 +176,7 @@ impl SolanaNode {
     }
 
     /// The bytes and the effects of a finalised transaction.
-    async fn finalised_transaction(&self, id: &str) -> Result<(Vec<u8>, block::Meta), NodeError> {
+    async fn finalised_transaction(&self, id: &Txid) -> Result<(Vec<u8>, block::Meta), NodeError> {
         const METHOD: &str = "getTransaction";
         let options = json!({
             "commitment": "finalized", "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION,
@@ -190,7 +191,7 @@ impl SolanaNode {
     }
 
     /// The cost of a finalised transaction of ours: its fee, and the deposits for the accounts that it opened.
-    async fn cost(&self, id: &str) -> Result<Amount, NodeError> {
+    async fn cost(&self, id: &Txid) -> Result<Amount, NodeError> {
         let (raw, meta) = self.finalised_transaction(id).await?;
         let opened_accounts = opened_account_indices(&raw)
             .map_err(|error| self.rpc.malformed("getTransaction", &error.to_string()))?;
@@ -227,7 +228,7 @@ impl ChainNode for SolanaNode {
         })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(self.hash_at(height))
     }
 
@@ -269,7 +270,7 @@ impl ChainNode for SolanaNode {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 

@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::PoisonError;
 use strongroom_chains::{Estimate, SignedTx, solana::blockhash};
-use strongroom_domain::Bytes;
+use strongroom_domain::{Bytes, Txid};
 
 /// The transaction failed in a simulation.
 const SIMULATION_FAILED: i64 = -32_002;
@@ -90,7 +90,7 @@ impl SolanaNode {
         const METHOD: &str = "sendTransaction";
         let options = json!({ "encoding": "base64", "preflightCommitment": "confirmed" });
         let request = json!([STANDARD.encode(signed.raw.as_slice()), options]);
-        let submission = match self.rpc.ask_once::<String>(METHOD, request, None).await {
+        let submission = match self.rpc.ask_once::<Txid>(METHOD, request, None).await {
             Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, verdict)?,
         };

@@ -14,7 +14,7 @@ use strongroom_chains::{
     Payment,
     starknet::{Quote, Word, asset_of, felt, keccak, spell},
 };
-use strongroom_domain::{Amount, Network, Tokens, deposit::BlockRef};
+use strongroom_domain::{Amount, Network, Tokens, Txid, deposit::BlockRef};
 
 const WHOLE_BLOCK: &str = "starknet_getBlockWithReceipts";
 
@@ -91,7 +91,7 @@ struct Moved {
 
 impl Header {
     pub(super) fn at(&self) -> BlockRef {
-        BlockRef { height: self.block_number, hash: self.block_hash.id() }
+        BlockRef { height: self.block_number, hash: self.block_hash.id().into() }
     }
 
     pub(super) fn prices(&self) -> Option<Quote> {
@@ -184,14 +184,14 @@ impl StarknetNode {
                 }
             }
         }
-        let at = BlockRef { height, hash: block_hash.id() };
-        let previous = (height > 0).then(|| parent_hash.id());
+        let at = BlockRef { height, hash: block_hash.id().into() };
+        let previous = (height > 0).then(|| parent_hash.id().into());
         Ok(Some(payments.into_block(at, previous)))
     }
 
     pub(super) async fn transaction_status(
         &self,
-        id: &str,
+        id: &Txid,
     ) -> Result<TransactionStatus, NodeError> {
         const METHOD: &str = "starknet_getTransactionReceipt";
         let hash = Felt::try_from(format!("0x{id}"));
@@ -225,7 +225,7 @@ impl StarknetNode {
             return Err(self.rpc.unavailable(reason));
         }
         let succeeded = receipt.execution_status == "SUCCEEDED" && has_moved;
-        let at = BlockRef { height, hash: block.id() };
+        let at = BlockRef { height, hash: block.id().into() };
         Ok(TransactionStatus::in_block(at, tip.height, succeeded, Some(cost)))
     }
 

@@ -17,7 +17,7 @@ use block::Header;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::{Address, Network, Spends, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
 /// Error codes of Starknet's API specification.
 const CONTRACT_NOT_FOUND: i64 = 20;
@@ -71,7 +71,7 @@ impl ChainNode for StarknetNode {
         Box::pin(async move { Ok(self.last_block().await?.at()) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(async move { Ok(self.header(&at(height)).await?.map(|header| header.at().hash)) })
     }
 
@@ -105,7 +105,7 @@ impl ChainNode for StarknetNode {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 

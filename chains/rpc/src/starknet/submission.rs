@@ -88,7 +88,7 @@ impl StarknetNode {
         match self.rpc.ask_once(method, request, None).await {
             Ok(Response { transaction_hash }) => {
                 let Some(signed) = signed else { return Ok(Submission::Accepted) };
-                self.rpc.accepted(method, &transaction_hash.id(), signed)
+                self.rpc.accepted(method, &transaction_hash.id().into(), signed)
             }
             Err(error) => interpret(error, |code, _| verdict(code)),
         }

@@ -18,7 +18,7 @@ async fn assert_skippable(network: Network, answers: Answers) {
     let node = connect(network, serve(answers).await).unwrap();
     let block = node.block(5, &Tokens::default(), &mut |_| true).await;
     assert!(!matches!(block, Ok(Some(_))), "{network}: {block:?}");
-    assert_eq!(node.resolve_block_hash(5).await, Ok(Some(hash())), "{network}");
+    assert_eq!(node.resolve_block_hash(5).await, Ok(Some(hash().into())), "{network}");
 }
 
 fn tron_header() -> Value {

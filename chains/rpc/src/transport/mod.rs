@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::SignedTx;
+use strongroom_domain::Txid;
 
 /// The maximum size of an answer, unless a client needs more. A full Bitcoin block with verbosity 2
 /// has about 20 MB.
@@ -338,10 +339,10 @@ impl Transport {
     pub(crate) fn accepted(
         &self,
         method: &str,
-        id: &str,
+        id: &Txid,
         meant: &SignedTx,
     ) -> Result<Submission, NodeError> {
-        if id == meant.id {
+        if *id == meant.id {
             return Ok(Submission::Accepted);
         }
         let reason = format!("the bytes are transaction {id}, the caller meant {}", meant.id);

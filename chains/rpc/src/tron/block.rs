@@ -16,7 +16,7 @@ use strongroom_chains::{
     Payment,
     tron::{Account, TokenMovement, asset_of, moves, parse, spell},
 };
-use strongroom_domain::{Address, Amount, Network, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, Txid, deposit::BlockRef};
 
 /// The final block with this number.
 pub(super) const BY_NUMBER: &str = "walletsolidity/getblockbynum";
@@ -27,7 +27,7 @@ const HEADER: &str = "walletsolidity/getblock";
 #[derive(Deserialize)]
 pub(super) struct Response {
     #[serde(rename = "blockID")]
-    id: Hash,
+    id: Hash<BlockHash>,
     block_header: Header,
     #[serde(default)]
     transactions: Vec<Transaction>,
@@ -46,13 +46,13 @@ struct HeaderData {
     number: u64,
     #[serde(default)]
     timestamp: u64,
-    parent_hash: Option<Hash>,
+    parent_hash: Option<Hash<BlockHash>>,
 }
 
 #[derive(Deserialize)]
 struct Transaction {
     #[serde(rename = "txID")]
-    id: Hash,
+    id: Hash<Txid>,
     raw_data: RawData,
     #[serde(default)]
     ret: Vec<Ret>,
@@ -86,7 +86,7 @@ struct Parameter {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Outcome {
-    id: Hash,
+    id: Hash<Txid>,
     /// In sun.
     #[serde(default)]
     fee: u64,
@@ -109,7 +109,7 @@ struct Log {
 }
 
 impl Response {
-    pub(super) fn id(&self) -> &str {
+    pub(super) fn id(&self) -> &BlockHash {
         &self.id.0
     }
 
@@ -221,7 +221,7 @@ impl TronNode {
     /// Until its block is final, a transaction counts as if it waited for one.
     pub(super) async fn transaction_status(
         &self,
-        id: &str,
+        id: &Txid,
     ) -> Result<TransactionStatus, NodeError> {
         let request = || json!({ "value": id });
         let outcome = "walletsolidity/gettransactioninfobyid";
@@ -286,7 +286,11 @@ fn add_coins(
         let sun = parameter.value.get("amount").and_then(Value::as_u64);
         let amount = Amount::new(sun.ok_or(UnreadableField("amount"))?.into());
         let senders = address("owner_address").map(|sender| [sender].into());
-        payments.add(Payment { asset: network.native_asset(), to, amount }, id.clone(), senders);
+        payments.add(
+            Payment { asset: network.native_asset(), to, amount },
+            id.to_string(),
+            senders,
+        );
     }
     Ok(())
 }
@@ -355,7 +359,7 @@ mod tests {
         let too_much = format!("01{}", &units[2..]);
         let logs = || vec![log(&too_much), log(""), log(&units)];
         let outcome = |result: Option<&str>| Outcome {
-            id: Hash("0a".repeat(32)),
+            id: Hash("0a".repeat(32).into()),
             fee: 0,
             block_number: 1,
             result: result.map(str::to_owned),

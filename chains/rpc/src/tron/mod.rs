@@ -17,7 +17,9 @@ use crate::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::Quote};
-use strongroom_domain::{Address, Network, Timestamp, Token, Tokens, deposit::BlockRef};
+use strongroom_domain::{
+    Address, BlockHash, Network, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
+};
 
 pub struct TronNode {
     rpc: Transport,
@@ -71,7 +73,7 @@ impl ChainNode for TronNode {
         Box::pin(async move { Ok(self.last_block().await?.at()) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
         Box::pin(async move { Ok(self.block_ref(height).await?.map(|block| block.hash)) })
     }
 
@@ -100,8 +102,7 @@ impl ChainNode for TronNode {
             let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
             let missing = || self.rpc.unavailable("it doesn't know the price of energy");
             let energy_price = price.ok_or_else(missing)?;
-            let quote =
-                Quote { block: last.id().to_owned(), time_ms: last.time_ms(), energy_price };
+            let quote = Quote { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
             Ok(chains::Quote::new(&quote))
         })
     }
@@ -127,7 +128,7 @@ impl ChainNode for TronNode {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 

@@ -51,7 +51,7 @@ impl TronNode {
         let Response { result, code, message, txid } =
             self.rpc.ask_once(METHOD, request, None).await?;
         if result {
-            return self.rpc.accepted(METHOD, &txid, signed);
+            return self.rpc.accepted(METHOD, &txid.into(), signed);
         }
         let unavailable = || self.rpc.unavailable(format!("{code}: {message}"));
         let submission = verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message);

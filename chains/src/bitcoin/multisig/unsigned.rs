@@ -12,7 +12,7 @@ use bitcoin::{
     sighash::{EcdsaSighashType, TapSighashType},
     taproot::{LeafVersion, TapTree, TaprootBuilder},
 };
-use strongroom_domain::{Address, AddressPath, Amount, Bytes, wallet::OutPoint};
+use strongroom_domain::{Address, AddressPath, Amount, Bytes, Txid, wallet::OutPoint};
 
 /// More than a transaction of ours with the signatures of all cosigners.
 pub(super) const MAX_BYTES: usize = 4_000_000;
@@ -83,8 +83,8 @@ impl UnsignedTx {
     }
 
     /// The transaction's id. Signatures don't change it (BIP 141).
-    pub fn id(&self) -> String {
-        self.transaction.compute_txid().to_string()
+    pub fn id(&self) -> Txid {
+        self.transaction.compute_txid().to_string().into()
     }
 
     /// The UTXOs that the transaction spends, in the order of its inputs.

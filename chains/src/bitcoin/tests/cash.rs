@@ -198,7 +198,10 @@ fn payments_match_those_of_libauth() {
         assert_eq!(hashes.collect::<Vec<_>>(), vector.hashes);
         let signatures: Vec<[u8; 64]> = vector.signatures.iter().map(|text| hash(text)).collect();
         let signed = unsigned.assemble(&signatures).unwrap();
-        assert_eq!((signed.raw.to_string(), &signed.id), (vector.raw.clone(), &vector.id));
+        assert_eq!(
+            (signed.raw.to_string(), signed.id.as_str()),
+            (vector.raw.clone(), vector.id.as_str())
+        );
         assert_eq!(unsigned.check_signed(&signed.raw), Ok(signed));
     }
     let unsigned = vectors.payments[0].build();

@@ -260,11 +260,11 @@ async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let intent = ltc.intent(900_000, 100_000);
     let (payer, request) = approved(&bus, &intent);
     let with = |id: &str| {
-        let payer = Payer { spend_next: [id.to_owned()].into(), ..payer.clone() };
+        let payer = Payer { spend_next: [id.into()].into(), ..payer.clone() };
         planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
     };
     for outpoint in payer.funds.coins().unwrap().free.keys() {
-        let Spends::Utxos(spent) = with(&outpoint.txid).unwrap().1 else { panic!() };
+        let Spends::Utxos(spent) = with(outpoint.txid.as_str()).unwrap().1 else { panic!() };
         assert!(spent.contains(outpoint), "{spent:?}");
     }
     let error = with(&"00".repeat(32)).unwrap_err();

@@ -238,7 +238,7 @@ mod tests {
             amount: Amount::new(100),
             origin: Origin::Payment,
             place: "place".to_owned(),
-            block: BlockRef { height: 1, hash: "hash".to_owned() },
+            block: BlockRef { height: 1, hash: "hash".into() },
             senders: None,
         };
         let client = ClientId(id(5));

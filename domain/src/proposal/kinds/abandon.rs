@@ -7,7 +7,7 @@ use super::{
     transfer::{payment_under_way, quorums_under_way},
 };
 use crate::{
-    FundsModel, TransferId,
+    FundsModel, TransferId, Txid,
     decision::{batch, holds, payment, stuck},
     transfer::{self, AbandonmentApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
@@ -29,7 +29,7 @@ pub struct Abandon {
 #[serde(deny_unknown_fields)]
 pub struct ForeignTransaction {
     /// Its id: 64 lower-case hex digits.
-    pub transaction: String,
+    pub transaction: Txid,
     /// The UTXOs that it has spent and that are reserved for the transfer. Empty on networks with
     /// accounts, where it has used the transfer's account nonce.
     pub utxos: Vec<OutPoint>,
@@ -107,7 +107,8 @@ impl ForeignTransaction {
             Some(FundsModel::Outputs | FundsModel::Nonces) | None => {}
         }
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
-        if self.transaction.len() != 64 || !self.transaction.bytes().all(is_hex_digit) {
+        let txid = self.transaction.as_str();
+        if txid.len() != 64 || !txid.bytes().all(is_hex_digit) {
             return Rule::TransferState.refuse("a transaction's id has 64 lower-case hex digits");
         }
         let mut signed =

@@ -26,7 +26,7 @@ fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
 }
 
 fn signed(attempt: u32) -> AttemptSigned {
-    AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: format!("id{attempt}") }
+    AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: format!("id{attempt}").into() }
 }
 
 fn returned(returns: ReturnPurpose, number: u32, fee: u128) -> ReturnAuthorised {
@@ -46,18 +46,18 @@ fn child(parent: u32, number: u32, fee: u128) -> ReturnAuthorised {
 }
 
 fn block() -> BlockRef {
-    BlockRef { height: 1, hash: "h".to_owned() }
+    BlockRef { height: 1, hash: "h".into() }
 }
 
 fn confirmed(attempt: u32, child: Option<u32>, fee: u128) -> Confirmed {
-    let transaction = format!("id{attempt}");
+    let transaction = format!("id{attempt}").into();
     let paid = Amount::new(100);
     let fee = Amount::new(fee);
     Confirmed { attempt, child, transaction, vout: 0, block: block(), paid, fee }
 }
 
 fn abandoned(attempt: u32, fee: u128) -> Abandoned {
-    let transaction = format!("id{attempt}");
+    let transaction = format!("id{attempt}").into();
     Abandoned { attempt, transaction, block: block(), fee: Amount::new(fee) }
 }
 
@@ -128,7 +128,7 @@ fn any_signed_attempt_can_be_confirmed_with_its_own_id_and_fee() {
     // It must have its own fee and its own id.
     assert_eq!(when_stuck(confirm(1, 5), both()), Err(Rule::FeeCap));
     let mut other = confirmed(1, None, 4);
-    other.transaction = "id2".to_owned();
+    other.transaction = "id2".into();
     assert_eq!(when_stuck(Command::Confirm(other), both()), Err(Rule::AttemptState));
 }
 

@@ -3,7 +3,7 @@
 use super::narrator::{Narrator, listed, needed, with_details};
 use strongroom_chains::{Context, family};
 use strongroom_domain::{
-    AccountId, Amount, Intent, Stream, Sums,
+    AccountId, Amount, Intent, Stream, Sums, Txid,
     account::{AccountEvent, Cause},
     deposit::BlockRef,
     labels::Labelled,
@@ -305,7 +305,7 @@ impl PaymentNarrator<'_> {
         &self,
         wallet: Stream,
         event: &WalletEvent,
-        transaction: Option<&str>,
+        transaction: Option<&Txid>,
     ) -> Option<String> {
         let transfer = self.intent.transfer;
         Some(match event {
@@ -318,7 +318,7 @@ impl PaymentNarrator<'_> {
             WalletEvent::UtxosSpent(spent) if spent.transfer == transfer => {
                 format!("The reserved UTXOs of {wallet} were spent.")
             }
-            WalletEvent::UtxoAdded(added) if transaction == Some(&*added.utxo.outpoint.txid) => {
+            WalletEvent::UtxoAdded(added) if transaction == Some(&added.utxo.outpoint.txid) => {
                 let change = added.utxo.sums(self.intent.network().native_asset());
                 format!("{} returned to {wallet} as change.", self.sums(&change))
             }
@@ -354,7 +354,7 @@ impl PaymentNarrator<'_> {
 
 /// The server chooses the hash, so it is escaped. Otherwise it could add lines to the page.
 fn block(block: &BlockRef) -> String {
-    format!("block {} at height {}", block.hash.escape_debug(), block.height)
+    format!("block {} at height {}", block.hash.as_str().escape_debug(), block.height)
 }
 
 #[cfg(test)]
@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn a_blocks_hash_cannot_add_a_line() {
-        let forged = BlockRef { height: 7, hash: "ab\nIt was approved.".to_owned() };
+        let forged = BlockRef { height: 7, hash: "ab\nIt was approved.".into() };
         assert_eq!(block(&forged).lines().count(), 1);
     }
 }

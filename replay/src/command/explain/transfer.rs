@@ -5,6 +5,7 @@ use super::{ChapterTitle, Fact, Narrator, Story, SubjectState, payment::PaymentN
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
+    Txid,
     clearance::{About, Author, ClearanceEvent, Verdict},
     clearance_status,
     freeze::FreezeEvent,
@@ -26,7 +27,7 @@ pub(super) struct TransferStory {
     bookings: BTreeMap<ProposalId, (Head, Opened)>,
     /// The statement of the current entry, if that approves the transfer together with others.
     signed_together: Option<String>,
-    transaction: Option<String>,
+    transaction: Option<Txid>,
     /// Freezes that stop the transfer and were not lifted.
     frozen_by: BTreeSet<FreezeId>,
 }
@@ -56,7 +57,7 @@ impl Story for TransferStory {
                 (ChapterTitle::Transaction, payment.account(id, event)?)
             }
             (Stream::Wallet(_), Event::Wallet(event)) => {
-                let transaction = self.transaction.as_deref();
+                let transaction = self.transaction.as_ref();
                 (ChapterTitle::Transaction, payment.wallet(stream, event, transaction)?)
             }
             (Stream::Clearance(id), Event::Clearance(event))

@@ -36,7 +36,7 @@ use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
-    SubjectId, Timestamp,
+    SubjectId, Timestamp, Txid,
     clearance::{About, Check, NewestAnswer, Party, Proof, Verdict},
     clearance_status,
     counterparties::Counterparty,
@@ -327,7 +327,7 @@ impl Desk {
 const TASKS: &str = "travel-tasks";
 
 /// The transaction that pays a transfer, if a node has it.
-fn transaction(transfer: &Transfer) -> Option<String> {
+fn transaction(transfer: &Transfer) -> Option<Txid> {
     if let Transfer::Confirmed(payment) = transfer {
         return Some(payment.confirmed.transaction.clone());
     }

@@ -388,7 +388,7 @@ impl TravelRuleService {
             self.custody.read(|state| (state.transfers.get(&id).cloned(), state.has_ended(id)));
         let messages = self.messages_about(mailbox, about.clone()).await?;
         let trp_message = match (transfer.as_ref().and_then(transaction), &transfer) {
-            (Some(paid), _) => TrpMessage::Paid(paid),
+            (Some(paid), _) => TrpMessage::Paid(paid.to_string()),
             // The institution was told before, unless this server was down for days.
             (None, Some(Transfer::Closed(Closed::Confirmed))) => return self.finish(task).await,
             (None, Some(Transfer::Closed(_))) => {

@@ -499,6 +499,6 @@ impl VaspServers {
         let Transfer::Confirmed(payment) = &ledger.state.transfers[&transfer(1)] else {
             unreachable!("it was confirmed")
         };
-        payment.confirmed.transaction.clone()
+        payment.confirmed.transaction.to_string()
     }
 }

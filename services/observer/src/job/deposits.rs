@@ -245,7 +245,7 @@ mod tests {
             amount: Amount::new(5),
             origin: Origin::Payment,
             place: "place".to_owned(),
-            block: BlockRef { height: 7, hash: "07".to_owned() },
+            block: BlockRef { height: 7, hash: "07".into() },
             senders: Some(["payer".parse().unwrap()].into()),
         }
     }
@@ -260,7 +260,7 @@ mod tests {
             DepositSeen { asset: "ethereum-dev/usdc".parse().unwrap(), ..deposit() },
             DepositSeen { amount: Amount::new(6), ..deposit() },
             DepositSeen { origin: Origin::Coinbase, ..deposit() },
-            DepositSeen { block: BlockRef { height: 7, hash: "08".to_owned() }, ..deposit() },
+            DepositSeen { block: BlockRef { height: 7, hash: "08".into() }, ..deposit() },
             DepositSeen { senders: Some(["harmless".parse().unwrap()].into()), ..deposit() },
             DepositSeen { senders: None, ..deposit() },
         ] {

@@ -5,7 +5,7 @@ use super::{Observer, ObserverMemory, chain::Chain};
 use std::collections::BTreeMap;
 use strongroom_chains::{Decoded, TransferContext};
 use strongroom_domain::{
-    Digest, Network, State, Timestamp, TransferId, fact_content,
+    Digest, Network, State, Timestamp, TransferId, Txid, fact_content,
     observation::ChainFact,
     transfer::{Confirmed, ReturnPurpose, Transfer},
     wallet::SingleUse,
@@ -50,7 +50,7 @@ struct OpenTransfer {
     /// Whether its transactions have an account nonce.
     has_nonce: bool,
     /// The signed transactions that may exclude all payments without making one, and what each is for.
-    unpaying_transactions: Vec<(String, Option<ReturnPurpose>)>,
+    unpaying_transactions: Vec<(Txid, Option<ReturnPurpose>)>,
     /// All attempts, also those whose signatures the server may hide.
     attempts: Vec<Decoded>,
 }

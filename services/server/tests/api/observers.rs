@@ -72,7 +72,7 @@ pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: Account
     });
     let place = format!("{}:0", "ef".repeat(32));
     let wallet = TestWallet { id: wallet, network: Network::LITECOIN_REGTEST, account, address };
-    let block = BlockRef { height: 102, hash: "12".repeat(32) };
+    let block = BlockRef { height: 102, hash: "12".repeat(32).into() };
     bus.credit(DepositSeen { block, ..wallet.deposit(place, 500_000) }).await
 }
 

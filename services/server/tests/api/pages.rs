@@ -345,7 +345,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         ledger: Amount::new(100_000_000),
         chain: Amount::new(25_000_000),
         address: None,
-        block: BlockRef { height: 110, hash: "ef".repeat(32) },
+        block: BlockRef { height: 110, hash: "ef".repeat(32).into() },
     };
     let difference = DifferenceId(uuid::Uuid::now_v7());
     let command =

@@ -61,9 +61,9 @@ async fn blocks_are_read_again_after_a_lost_or_old_cursor() {
         cursor
     };
     let stale = [
-        changed(|cursor| cursor.blocks.iter_mut().for_each(|at| at.hash = "00".repeat(32))),
-        changed(|cursor| cursor.blocks.iter_mut().for_each(|at| at.hash = "none".to_owned())),
-        changed(|cursor| cursor.blocks.last_mut().unwrap().hash = "00".repeat(32)),
+        changed(|cursor| cursor.blocks.iter_mut().for_each(|at| at.hash = "00".repeat(32).into())),
+        changed(|cursor| cursor.blocks.iter_mut().for_each(|at| at.hash = "none".into())),
+        changed(|cursor| cursor.blocks.last_mut().unwrap().hash = "00".repeat(32).into()),
         changed(|cursor| cursor.blocks.reverse()),
         changed(|cursor| cursor.blocks.clear()),
         changed(|cursor| cursor.log.position = Position::LAST),

@@ -21,7 +21,7 @@ async fn a_reorganisation_before_the_credit_delays_it() {
     watched
         .until("seen in another block", |state| {
             let seen = state.deposits[&deposit].seen().unwrap();
-            seen.block.hash != first && state.deposits[&deposit].name() == "confirming"
+            seen.block.hash.as_str() != first && state.deposits[&deposit].name() == "confirming"
         })
         .await;
     watching.until_read(node.height()).await;
@@ -47,7 +47,7 @@ async fn a_credited_deposit_that_is_mined_again_is_credited_again() {
     watched
         .until("credited in another block", |state| {
             let current = &state.deposits[&deposit];
-            current.seen().unwrap().block.hash != first && current.name() == "credited"
+            current.seen().unwrap().block.hash.as_str() != first && current.name() == "credited"
         })
         .await;
     assert_eq!(

@@ -91,7 +91,7 @@ fn on_both() -> Vec<(&'static str, Bent)> {
             let far = AddressPath { index: 77, ..CHANGE };
             let previous = s.previous.clone();
             let built = build(chain, &s.descriptor, i, &plan, far, |coin| {
-                previous.get(&*coin.txid).cloned()
+                previous.get(coin.txid.as_str()).cloned()
             });
             (built.unwrap().to_bytes(), FEE)
         }),

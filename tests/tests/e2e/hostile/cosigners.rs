@@ -239,7 +239,7 @@ impl Shared {
             amount: Amount::new(COIN),
             origin: Origin::Payment,
             place,
-            block: BlockRef { height: 7, hash: txid },
+            block: BlockRef { height: 7, hash: txid.into() },
             senders: None,
         };
         ledger.run(Command::SeeDeposit { deposit, seen });
@@ -267,7 +267,7 @@ impl Shared {
             fee: Amount::new(fee),
         };
         let chain = utxo::Chain::of(NETWORK).unwrap();
-        let previous = |coin: &OutPoint| self.previous.get(&*coin.txid).cloned();
+        let previous = |coin: &OutPoint| self.previous.get(coin.txid.as_str()).cloned();
         build(chain, descriptor, intent, &plan, CHANGE, previous).unwrap().to_bytes()
     }
 

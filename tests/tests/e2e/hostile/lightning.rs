@@ -160,7 +160,7 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
         amount: Amount::new(amount),
         origin: Origin::Payment,
         place: format!("{hash}:0"),
-        block: BlockRef { height: 1, hash },
+        block: BlockRef { height: 1, hash: hash.into() },
         senders: None,
     };
     (DepositId::of(NETWORK, &seen.place), seen)
@@ -202,7 +202,7 @@ fn request(ledger: &TestLedger, intent: Intent) -> (ProposalId, Command) {
 }
 
 fn lapse(transfer: TransferId) -> Command {
-    let block = BlockRef { height: 1, hash: "ab".repeat(32) };
+    let block = BlockRef { height: 1, hash: "ab".repeat(32).into() };
     Command::LapseTransfer { transfer, lapsed: Lapsed { block } }
 }
 

@@ -68,7 +68,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let wallet = Context::of(&ledger.state, attempts.request.intent.wallet).unwrap();
     let change = family(wallet.holding.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
-    let block = BlockRef { height: 9, hash };
+    let block = BlockRef { height: 9, hash: hash.into() };
     let confirmed = Confirmed { attempt, child: None, transaction, vout: 0, block, paid, fee };
     Command::ConfirmTransfer { transfer, confirmed, change }
 }

@@ -166,7 +166,7 @@ fn credit(deposit: DepositId) -> Command {
 }
 
 fn later_block() -> BlockRef {
-    BlockRef { height: 9, hash: "9".repeat(64) }
+    BlockRef { height: 9, hash: "9".repeat(64).into() }
 }
 
 /// Deposits that are credited although too few observers count.

@@ -256,7 +256,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-signed-transaction-that-is-none", |f, c| {
             let (before, request) = (f.head(), c.honest(f));
             let (transfer, raw) = (request.intent.transfer, Bytes(vec![1]));
-            let signed = AttemptSigned { attempt: 1, raw, transaction: "0".repeat(64) };
+            let signed = AttemptSigned { attempt: 1, raw, transaction: "0".repeat(64).into() };
             f.run(Command::RecordSigned { transfer, signed });
             written(f, before)
         }),
@@ -312,7 +312,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 ledger: Amount::new(1),
                 chain: Amount::new(2),
                 address: None,
-                block: BlockRef { height: 9, hash: "0".repeat(64) },
+                block: BlockRef { height: 9, hash: "0".repeat(64).into() },
             };
             let difference = DifferenceId(Uuid::now_v7());
             let difference_found = DifferenceFound { difference, kind, owner: OLA };

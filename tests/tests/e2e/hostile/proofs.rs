@@ -215,7 +215,7 @@ pub(super) fn says_what_is_owed_and_held(ledger: &mut TestLedger, wallet: &TestW
         held.map(|held| (held.asset, OnChain { chain: held.ledger, missing: Amount::ZERO }));
     let on_chain: BTreeMap<_, _> = on_chain.collect();
     let wallets = [(wallet.id, on_chain)].into();
-    let block = BlockRef { height: 9, hash: "ab".repeat(32) };
+    let block = BlockRef { height: 9, hash: "ab".repeat(32).into() };
     let counted = Counted { epoch: 1, network: wallet.network, block, wallets };
     ledger.run(Command::CommitReserves(Committed { epoch: 1, trees }));
     ledger.run(Command::CountReserves(counted));

@@ -155,7 +155,7 @@ pub(super) fn cancelled(
     let amount = Amount::new(coin.amount.units() - fee);
     let outpoint = OutPoint { txid: transaction.as_str().into(), vout: 0 };
     let back = Coin::new(outpoint, amount, CHANGE);
-    let block = BlockRef { height: 9, hash: "0".repeat(64) };
+    let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
     let fee = Amount::new(fee);
     let abandoned = Abandoned { attempt, transaction, block, fee };
     let change = vec![back.clone()];

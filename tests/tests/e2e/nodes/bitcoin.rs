@@ -41,7 +41,7 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
             .map(|value| node.fund(&node.network().address(&spender.script()), *value))
             .collect();
         for txid in &paid {
-            let status = client.transaction_status(txid, since).await.unwrap();
+            let status = client.transaction_status(&txid.as_str().into(), since).await.unwrap();
             assert_eq!(status, TransactionStatus::InMempool);
         }
         node.mine(1);
@@ -50,8 +50,11 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
         assert_eq!((block.height, &block.hash), (tip.height, &tip.hash));
         assert_eq!(block.previous, client.block_hash(tip.height - 1).await.unwrap());
         for (txid, value) in paid.iter().zip(amounts) {
-            let transaction =
-                block.transactions.iter().find(|transaction| transaction.id == *txid).unwrap();
+            let transaction = block
+                .transactions
+                .iter()
+                .find(|transaction| transaction.id.as_str() == txid)
+                .unwrap();
             assert!(!transaction.inputs.is_empty());
             let script = spender.script().to_bytes();
             let output = transaction.outputs.iter().find(|output| output.script_pubkey == script);
@@ -59,7 +62,7 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
         }
         node.mine(2);
         for confirmations in 3..5 {
-            let status = client.transaction_status(&paid[0], since).await.unwrap();
+            let status = client.transaction_status(&paid[0].as_str().into(), since).await.unwrap();
             let TransactionStatus::InBlock(inclusion) = status else { panic!("{status:?}") };
             assert_eq!(inclusion.confirmations, confirmations);
             assert_eq!(inclusion.at, tip);
@@ -78,7 +81,7 @@ async fn a_bitcoin_transaction_can_be_submitted_again() {
         let since = node.height();
         let spend = spender.spend(&coin, &spender.script(), 49_990_000);
         let submit = async || client.submit(&spend.signed(), since).await.unwrap();
-        let status = async || client.transaction_status(&spend.id(), since).await.unwrap();
+        let status = async || client.transaction_status(&spend.id().into(), since).await.unwrap();
 
         assert_eq!(status().await, TransactionStatus::Unknown);
         assert_eq!(submit().await, Submission::Accepted);
@@ -157,7 +160,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
             rejection.reason
         };
 
-        let garbage = SignedTx { raw: vec![2, 0, 0, 0, 1].into(), id: first.id() };
+        let garbage = SignedTx { raw: vec![2, 0, 0, 0, 1].into(), id: first.id().into() };
         assert_eq!(reason(garbage).await, RejectionReason::Invalid);
         assert_eq!(reason(unsigned.signed()).await, RejectionReason::Invalid);
         let free = spender.spend(&coin, &spender.script(), 50_000_000);
@@ -199,7 +202,7 @@ async fn a_replacement_must_offer_more_and_excludes_what_it_replaced() {
         assert!(refused, "{answers:?}");
         assert_eq!(answers[2], Submission::Accepted);
         node.mine(1);
-        let replaced = client.transaction_status(&attempts[0].id(), since).await.unwrap();
+        let replaced = client.transaction_status(&attempts[0].id().into(), since).await.unwrap();
         assert_eq!(replaced, TransactionStatus::Unknown);
         let late = client.submit(&attempts[0].signed(), since).await.unwrap();
         let superseded = RejectionReason::Superseded;
@@ -214,7 +217,7 @@ async fn submitting_bytes_of_another_transaction_fails() {
         let spender = Spender::on(node.as_ref(), 10);
         let coin = spender.receive(node.as_ref(), 1_000_000);
         let spend = spender.spend(&coin, &spender.script(), 990_000);
-        let other = SignedTx { id: nobodys("09"), ..spend.signed() };
+        let other = SignedTx { id: nobodys("09").into(), ..spend.signed() };
         let answer = client.submit(&other, 0).await;
         assert!(matches!(answer, Err(NodeError::Malformed { .. })), "{answer:?}");
     }
@@ -253,11 +256,11 @@ async fn a_transaction_is_found_after_a_reorganisation_moved_it() {
         let since = node.height();
         node.take_back(3);
         assert_eq!(
-            client.transaction_status(&txid, since).await.unwrap(),
+            client.transaction_status(&txid.as_str().into(), since).await.unwrap(),
             TransactionStatus::InMempool
         );
         node.mine(4);
-        let status = client.transaction_status(&txid, since).await.unwrap();
+        let status = client.transaction_status(&txid.as_str().into(), since).await.unwrap();
         assert!(matches!(status, TransactionStatus::InBlock(at) if at.confirmations == 4));
     }
 }
@@ -275,7 +278,7 @@ async fn a_search_without_an_index_reads_100_blocks() {
         let at = node.height();
         node.mine(110);
         for (since, is_found) in [(0, true), (at, true), (at + 100, true), (at + 101, is_indexed)] {
-            let status = client.transaction_status(&spend.id(), since).await.unwrap();
+            let status = client.transaction_status(&spend.id().into(), since).await.unwrap();
             let is_confirmed = matches!(
                 &status,
                 TransactionStatus::InBlock(transaction) if transaction.at.height == at
@@ -290,7 +293,7 @@ async fn a_transaction_nobody_sent_is_unknown() {
     for node in nodes() {
         node.mine(3);
         let client = node.client();
-        let status = client.transaction_status(&nobodys("03"), 0).await;
+        let status = client.transaction_status(&nobodys("03").into(), 0).await;
         assert_eq!(status.unwrap(), TransactionStatus::Unknown);
     }
 }
@@ -312,7 +315,7 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
         let other = if node.network() == LITECOIN { BITCOIN } else { LITECOIN };
         let endpoint = node.endpoint();
         let client = strongroom_rpc::BitcoinNode::new(endpoint, other.chain()).unwrap();
-        let signed = SignedTx { raw: vec![1].into(), id: nobodys("01") };
+        let signed = SignedTx { raw: vec![1].into(), id: nobodys("01").into() };
         let refusals = [
             client.tip().await.unwrap_err(),
             client.fee_rate(6).await.unwrap_err(),

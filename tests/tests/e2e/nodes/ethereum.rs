@@ -25,7 +25,7 @@ fn sign(node: &Anvil, from: usize, to: &Address, wei: u128) -> SignedTx {
     let raw = node.must("eth_getRawTransactionByHash", json!([txid]));
     let raw = hex::decode(raw.as_str().unwrap().trim_start_matches("0x")).unwrap();
     node.must("anvil_dropTransaction", json!([txid]));
-    SignedTx { raw: raw.into(), id: id(&txid) }
+    SignedTx { raw: raw.into(), id: id(&txid).into() }
 }
 
 /// stETH keeps shares, so one wei less can arrive than it logs.
@@ -54,7 +54,7 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
     // More than 64 bits, and with an odd last digit.
     let wei = 100 * ETHER + 1;
     let txid = id(&node.fund(&receiver.to_string(), wei));
-    let status = async || client.transaction_status(&txid).await.unwrap();
+    let status = async || client.transaction_status(&txid.as_str().into()).await.unwrap();
     assert_eq!(status().await, TransactionStatus::InMempool);
     let sender = node.account(0);
     let is_spent = async |height| {
@@ -112,7 +112,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
         assert!(!rejection.message.is_empty());
         rejection.reason
     };
-    let garbage = SignedTx { raw: vec![2, 1].into(), id: "01".repeat(32) };
+    let garbage = SignedTx { raw: vec![2, 1].into(), id: "01".repeat(32).into() };
     assert_eq!(reason(&garbage).await, RejectionReason::Invalid);
 
     // The same account nonce but other content, so only one of the two can be included.
@@ -140,7 +140,7 @@ async fn a_reverted_transaction_is_included_but_did_not_succeed() {
     });
     let txid = id(node.must("eth_sendTransaction", json!([transaction])).as_str().unwrap());
     node.mine(1);
-    let status = client.transaction_status(&txid).await.unwrap();
+    let status = client.transaction_status(&txid.as_str().into()).await.unwrap();
     assert!(matches!(&status, TransactionStatus::InBlock(at) if !at.succeeded), "{status:?}");
     let height = client.tip().await.unwrap().height;
     assert_eq!(client.balance(&account(contract), height).await.unwrap(), 0);
@@ -163,7 +163,10 @@ async fn a_reorganisation_takes_its_transactions_away() {
     assert_eq!(client.block_hash(3).await.unwrap(), below);
     assert_ne!(client.block_hash(4).await.unwrap(), before);
     assert_eq!(client.block_hash(7).await.unwrap(), None, "above the tip");
-    assert_eq!(client.transaction_status(&txid).await.unwrap(), TransactionStatus::Unknown);
+    assert_eq!(
+        client.transaction_status(&txid.as_str().into()).await.unwrap(),
+        TransactionStatus::Unknown
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -186,7 +189,7 @@ async fn the_fee_suggestion_is_enough_for_the_next_block() {
 async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
     let node = Anvil::start();
     let client = EthereumNode::new(node.endpoint(), Chain::of(Network::ETHEREUM).unwrap()).unwrap();
-    let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32) };
+    let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32).into() };
     for refusal in [client.tip().await.unwrap_err(), client.submit(&signed).await.unwrap_err()] {
         let NodeError::WrongChain { expected, actual, .. } = refusal else { panic!("{refusal:?}") };
         assert_eq!((expected.as_str(), actual.as_str()), ("1", "31337"));

@@ -29,7 +29,7 @@ async fn a_peg_out_is_an_ordinary_output() {
     assert_eq!(Some(hogex), block.transactions.last());
     let peg_out = hogex.outputs.iter().find(|output| output.script_pubkey == script);
     assert_eq!(peg_out.unwrap().value, 123_456_789);
-    let status = client.transaction_status(&peg_in, tip.height).await.unwrap();
+    let status = client.transaction_status(&peg_in.as_str().into(), tip.height).await.unwrap();
     assert!(matches!(status, TransactionStatus::InBlock(_)));
 }
 
@@ -40,15 +40,15 @@ async fn a_reorganisation_replaces_a_deposit_by_a_conflicting_one() {
     let txid = node.fund(&node.new_address(), 70_000_000);
     node.mine(3);
     let before = client.tip().await.unwrap();
-    let status = client.transaction_status(&txid, before.height).await.unwrap();
+    let status = client.transaction_status(&txid.as_str().into(), before.height).await.unwrap();
     assert!(matches!(status, TransactionStatus::InBlock(at) if at.confirmations == 3));
 
     let rival = node.reorganise_away(&txid);
 
     assert_eq!(client.tip().await.unwrap().height, before.height + 1);
-    let gone = client.transaction_status(&txid, before.height).await.unwrap();
+    let gone = client.transaction_status(&txid.as_str().into(), before.height).await.unwrap();
     assert_eq!(gone, TransactionStatus::Unknown);
-    let rival = client.transaction_status(&rival, before.height).await.unwrap();
+    let rival = client.transaction_status(&rival.as_str().into(), before.height).await.unwrap();
     assert!(matches!(rival, TransactionStatus::InBlock(at) if at.confirmations == 4));
 }
 

@@ -30,7 +30,7 @@ async fn a_killed_node_is_unavailable_and_keeps_its_chain() {
         let before = client.tip().await.unwrap();
         node.stop();
         assert!(is_unavailable(client.tip().await));
-        let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32) };
+        let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32).into() };
         assert!(is_unavailable(client.transaction_status(&signed.id, 0).await));
         assert!(is_unavailable(client.submit(&signed, 0).await));
         node.restart();
@@ -112,6 +112,6 @@ async fn a_stopped_anvil_returns_with_its_chain() {
     assert!(is_unavailable(client.tip().await));
     node.restart();
     assert_eq!(client.tip().await.unwrap(), before);
-    let status = client.transaction_status(txid.trim_start_matches("0x")).await.unwrap();
+    let status = client.transaction_status(&txid.trim_start_matches("0x").into()).await.unwrap();
     assert!(matches!(status, strongroom_rpc::TransactionStatus::InBlock(_)), "{status:?}");
 }

@@ -113,7 +113,7 @@ impl Spend {
 
     /// In the log's format.
     pub(super) fn signed(&self) -> SignedTx {
-        SignedTx { raw: serialize(&self.0).into(), id: self.id() }
+        SignedTx { raw: serialize(&self.0).into(), id: self.id().into() }
     }
 
     pub(super) fn coin(&self) -> Coin {

@@ -54,7 +54,7 @@ impl StolenLog {
     pub(super) fn claim_unpaid(&self, transfer: TransferId) -> Result<(), CommandError> {
         let cancellation =
             self.bus.read(|state| state.transfers.get(&transfer)?.attempts()?.signed.clone());
-        let block = BlockRef { height: 1, hash: "ab".repeat(32) };
+        let block = BlockRef { height: 1, hash: "ab".repeat(32).into() };
         let Some(AttemptSigned { attempt, transaction, .. }) = cancellation else {
             return self.append(Command::LapseTransfer { transfer, lapsed: Lapsed { block } });
         };

@@ -152,7 +152,7 @@ impl TestWallet {
         let to = Destination::P2wpkh([9; 20]).address(self.chain).unwrap();
         let intent = intent(self.chain.network, to, paid, u128::MAX);
         build(self.chain, &self.descriptor, &intent, &plan, CHANGE, |coin| {
-            self.previous.get(&*coin.txid).cloned()
+            self.previous.get(coin.txid.as_str()).cloned()
         })
         .unwrap()
     }

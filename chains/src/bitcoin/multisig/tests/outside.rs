@@ -103,7 +103,7 @@ fn theirs(wallet: &TestWallet) -> Psbt {
         branches[branch].at_derivation_index(path.index).unwrap()
     };
     let previous = |coin: &strongroom_domain::wallet::Coin| -> bitcoin::Transaction {
-        encode::deserialize(wallet.previous[&*coin.outpoint.txid].as_slice()).unwrap()
+        encode::deserialize(wallet.previous[coin.outpoint.txid.as_str()].as_slice()).unwrap()
     };
     let input = |coin| TxIn {
         previous_output: bitcoin::OutPoint::new(previous(coin).compute_txid(), 1),

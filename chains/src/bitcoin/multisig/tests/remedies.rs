@@ -84,7 +84,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
         let plan = Plan { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
         let build_with_proofs = |previous: bool| {
             build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
-                wallet.previous.get(&*coin.txid).filter(|_| previous).cloned()
+                wallet.previous.get(coin.txid.as_str()).filter(|_| previous).cloned()
             })
         };
         let first = build_with_proofs(true).unwrap();

@@ -183,7 +183,7 @@ fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildEr
     let to = Destination::P2wpkh([9; 20]).address(wallet.chain).unwrap();
     let intent = intent(wallet.chain.network, to, paid, u128::MAX);
     build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
-        wallet.previous.get(&*coin.txid).cloned()
+        wallet.previous.get(coin.txid.as_str()).cloned()
     })
 }
 

@@ -78,7 +78,7 @@ fn policy(rules: usize) -> Policy {
     }
 }
 
-struct PolicyInput {
+struct TestTransfer {
     usage: Usage,
     /// The same history as a list, for the naive sum.
     list: Vec<(Timestamp, u128)>,
@@ -90,7 +90,7 @@ struct PolicyInput {
     intent: Intent,
 }
 
-impl PolicyInput {
+impl TestTransfer {
     fn new(past: u64) -> Self {
         let intent = Intent {
             transfer: TransferId(id(u64::MAX)),
@@ -183,7 +183,7 @@ fn past() -> impl Iterator<Item = u64> {
 fn asking(c: &mut Criterion) {
     let mut group = c.benchmark_group("Policy::evaluate");
     for past in past() {
-        let input = PolicyInput::new(past);
+        let input = TestTransfer::new(past);
         for rules in RULES {
             let policy = policy(rules);
             let name = format!("{rules} rules, {past} payments before");
@@ -215,7 +215,7 @@ fn ratios(_: &mut Criterion) {
         let policy = policy(rules);
         let mut first = None;
         for past in past() {
-            let input = PolicyInput::new(past);
+            let input = TestTransfer::new(past);
             let evaluate = fastest(|| _ = black_box(input.ask(black_box(&policy))));
             let naive = fastest(|| _ = black_box(input.naive()));
             let (first_evaluate, first_naive) = *first.get_or_insert((evaluate, naive));

@@ -22,7 +22,7 @@ fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
 }
 
 fn found(policy: &Policy) -> Vec<(String, FindingKind)> {
-    let findings = lint(policy, &PolicyInput::new().groups);
+    let findings = lint(policy, &TestTransfer::new().groups);
     assert!(findings.iter().all(|finding| !finding.reason.is_empty()));
     findings.into_iter().map(|finding| (finding.rule.to_string(), finding.kind)).collect()
 }
@@ -94,7 +94,7 @@ fn a_quorum_that_the_people_cannot_meet_is_found() {
     }
     // Each rule can do without one of the desk's four people. Both together need all four, so none of them could make a
     // request.
-    let mut groups = PolicyInput::new().groups;
+    let mut groups = TestTransfer::new().groups;
     groups.insert(label("seniors"), groups[&label("desk")].iter().take(2).copied().collect());
     let policy = clean([
         rule("x-two", Approvals { require: vec![ask(1, "seniors"), ask(1, "desk")] }),
@@ -109,7 +109,7 @@ fn a_permit_without_a_limit_is_a_hole() {
     for (rule, told) in [("c-fee", "no rule limits the fee"), ("g-day", "goes out over time")] {
         let mut policy = clean([]);
         policy.rules.retain(|other| other.id != label(rule));
-        let findings = lint(&policy, &PolicyInput::new().groups);
+        let findings = lint(&policy, &TestTransfer::new().groups);
         let [finding] = findings.as_slice() else { panic!("{findings:?}") };
         assert_eq!(finding.kind, FindingKind::Hole);
         assert!(finding.reason.contains(told), "{}", finding.reason);

@@ -97,13 +97,13 @@ mod tests {
 
     #[test]
     fn allowlist_holds_always() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.intent.destination = address("rltc1qthief");
         input.is_refused(&policy([]), "allowlist");
         let refusal = input.ask(&policy([])).allowed().unwrap_err();
         assert_eq!(refusal.rule, Rule::DestinationAllowlist);
         // The same address on another network is another destination.
-        let mut elsewhere = PolicyInput::new();
+        let mut elsewhere = TestTransfer::new();
         elsewhere.intent.asset = ETH;
         elsewhere.intent.network = elsewhere.intent.asset.network();
         elsewhere.is_refused(&policy([]), "allowlist");
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn allowlist_lets_new_destinations_cool_off_to_the_microsecond() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let cooling = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         input.passes(&cooling);
         input.add_to_allowlist(LTC.network(), "rltc1qexchange", at(0));
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(borrowed.check().unwrap_err().rule, Rule::PolicyInvalid);
 
         closed.destinations.extend([entry("rltc1qnew", "new"), entry("any", "clients")]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.is_refused(&closed, "x-no");
         input.intent.destination = address("rltc1qnew");
         input.is_refused(&closed, "x-no");
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn an_entry_for_everybody_on_a_network_cools_off_as_one() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let mut open = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         let network = LTC.network();
         let label = label("anybody");

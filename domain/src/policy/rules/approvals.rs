@@ -92,7 +92,7 @@ mod tests {
     /// One officer, or a stolen server, can lower a client's class.
     #[test]
     fn approvals_for_a_class_of_clients_allow_nothing() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.class = Some(label("retail"));
         let scope = Scope { classes: [label("retail")].into(), ..Scope::default() };
         let require = vec![ask(1, "board")];
@@ -112,7 +112,7 @@ mod tests {
             rule("x-more", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
             rule("y-less", Approvals { require: vec![ask(1, "desk")] }),
         ]);
-        let quorums = PolicyInput::new().ask(&both).quorums;
+        let quorums = TestTransfer::new().ask(&both).quorums;
         let parts: Vec<_> =
             quorums.0.iter().map(|part| (part.approvals, part.group.len())).collect();
         assert_eq!(parts, [(1, 5), (3, 4)], "the board, then the desk");
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn approvals_by_nobody_or_by_one_person_are_too_few() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         let mut nobody = policy([]);
         nobody.rules.remove(1);
         assert_eq!(input.refused(&nobody), ["approvals", "maker-not-checker"]);

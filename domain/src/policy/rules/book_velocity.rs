@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn it_neither_limits_withdrawals_nor_counts_as_their_limit() {
         let limited = policy([rule("x-books", limit(LimitPer::All, 0))]);
-        PolicyInput::new().passes(&limited);
+        TestTransfer::new().passes(&limited);
         assert!(!limited.limits(&Scope::default(), Some(LTC)));
     }
 

@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn cleared_demands_the_youngest_answer_that_a_rule_asks_for() {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.passes(&policy);
         assert_eq!(input.ask(&policy).checks, [(Check::TravelRule, 3_600)].into());
         // No service is asked about a transfer that another rule refuses.
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn cleared_asks_nothing_about_a_refill_of_our_own_wallet() {
         let policy = policy([rule("x-hour", cleared(3_600))]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.refills = Some(WalletId(id(40)));
         input.passes(&policy);
         assert_eq!(input.ask(&policy).checks, [].into());
@@ -229,7 +229,7 @@ mod tests {
     /// Rules for certain destinations or initiators can't be about deposits.
     #[test]
     fn cleared_applies_to_deposits_in_its_scope() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         let seen = DepositSeen {
             wallet: input.intent.wallet,
             address: address("rltc1qclient"),

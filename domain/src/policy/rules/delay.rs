@@ -55,12 +55,12 @@ mod tests {
     #[test]
     fn the_longest_delay_counts() {
         let rules = [5, 3_600, 60].map(|seconds| rule(&format!("x-{seconds}"), Delay { seconds }));
-        assert_eq!(PolicyInput::new().ask(&policy(rules)).delay_s, 3_600);
+        assert_eq!(TestTransfer::new().ask(&policy(rules)).delay_s, 3_600);
     }
 
     #[test]
     fn the_log_stores_the_reason_of_a_delay() {
-        let verdict = PolicyInput::new().verdict(&with_delay(60), "x-delay");
+        let verdict = TestTransfer::new().verdict(&with_delay(60), "x-delay");
         let stored = r#"{"rule":"x-delay","kind":"delay","passed":true,"inputs":{},"reason":"it waits 60 s after it was approved"}"#;
         assert_eq!(verdict, stored);
     }

@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn fee_cap_must_apply_to_everything_that_passes() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.intent.fee_cap = Amount::new(11);
         input.is_refused(&policy([]), "c-fee");
         assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, Rule::FeeCap);

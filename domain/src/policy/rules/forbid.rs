@@ -23,7 +23,7 @@ mod tests {
 
     #[test]
     fn forbid_beats_permit_wherever_it_stands() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         let mut forbidden = policy([rule("x-forbid", Demand::Forbid)]);
         input.is_refused(&forbidden, "x-forbid");
         forbidden.rules.rotate_right(1);

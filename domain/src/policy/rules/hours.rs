@@ -205,7 +205,7 @@ mod tests {
     fn hours_include_their_first_minute_but_not_their_last() {
         let days = BTreeSet::from([Day::Monday, Day::Friday]);
         let office = policy([rule("x-hours", Hours { days, from_minute: 540, to_minute: 1_020 })]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         for (seconds, open) in [
             (540 * 60 - 1, false),
             (540 * 60, true),
@@ -224,7 +224,7 @@ mod tests {
     fn hours_over_midnight_belong_to_the_day_that_they_begin_on() {
         let days = BTreeSet::from([Day::Sunday]);
         let night = policy([rule("x-hours", Hours { days, from_minute: 1_320, to_minute: 360 })]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         for (seconds, open) in [
             (6 * DAY + 1_319 * 60, false),
             (6 * DAY + 1_320 * 60, true),

@@ -23,7 +23,7 @@ mod tests {
 
     #[test]
     fn maker_not_checker_holds_always() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
         input.passes(&asks_everybody);
         input.maker = PersonId(id(1));

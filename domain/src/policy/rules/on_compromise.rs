@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn compromise_concerns_no_payment_and_rotation_beats_a_refresh() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         let on = |answer| Demand::Compromise(Compromise { answer });
         let both = policy([
             rule("x-refresh", on(OnCompromise::Refresh)),

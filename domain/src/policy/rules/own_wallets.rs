@@ -27,7 +27,7 @@ mod tests {
 
     #[test]
     fn own_wallets_allows_refills_and_no_payment() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let closed = policy([rule("x-own", Demand::OwnWallets)]);
         input.is_refused(&closed, "x-own");
         input.refills = Some(WalletId(id(40)));

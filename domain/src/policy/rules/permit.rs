@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn permit_must_apply_to_everything_that_passes() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         input.passes(&policy([]));
         let mut only_eth = policy([]);
         only_eth.rules[0].scope.assets = BTreeSet::from([ETH]);

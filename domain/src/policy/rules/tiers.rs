@@ -197,7 +197,7 @@ mod tests {
         let measure = Measure::AssetAmount(LTC);
         let steps = vec![step(100, 1, "board", 0), step(200, 3, "board", 60)];
         let tiered = policy([rule("x-tiers", Tiers { measure, steps })]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         for (amount, approvals, delay_s) in [(1, 1, 0), (100, 1, 0), (101, 3, 60), (200, 3, 60)] {
             input.intent.amount = Amount::new(amount);
             let decision = input.ask(&tiered);
@@ -217,7 +217,7 @@ mod tests {
     fn tiers_by_value_round_up_and_refuse_a_stale_price() {
         let steps = vec![step(150, 1, "board", 0), step(300, 2, "board", 0)];
         let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.is_refused(&tiered, "x-tiers");
         // 1.5 LTC at 100.00 are exactly 150.00; a base unit more is a cent more.
         input.quote(LTC, 100, input.at);
@@ -237,7 +237,7 @@ mod tests {
     fn tiers_by_value_keep_the_price_that_was_asked_with() {
         let steps = vec![step(150, 1, "board", 0)];
         let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);
         input.priced = input.ask(&tiered).priced;

@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn velocity_counts_this_transfer_too() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.passes(&velocity(DAY, LimitPer::Wallet, units(100)));
         input.is_refused(&velocity(DAY, LimitPer::Wallet, units(99)), "x-velocity");
         input.before(20, at(0), 50, None);
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn velocity_forgets_an_hour_that_is_a_window_old() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.before(20, at(0), 50, None);
         let limit = velocity(3_600, LimitPer::Client, units(149));
         input.at = at(7_199);
@@ -367,7 +367,7 @@ mod tests {
     /// A limit is per wallet, client, destination or initiator, or for all.
     #[test]
     fn velocity_is_counted_separately_for_each_kind_of_limit() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let other = WalletId(id(77));
         input.usage.count(Requested { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
         let other = ClientId(id(77));
@@ -396,7 +396,7 @@ mod tests {
 
     #[test]
     fn velocity_counts_transfers_of_the_assets_that_its_scope_names() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.before(20, at(0), 1, None);
         input.usage.count(Requested { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
         let max = |transfers| VelocityLimit::Count { transfers };
@@ -411,7 +411,7 @@ mod tests {
 
     #[test]
     fn velocity_in_value_uses_the_price_of_each_request() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.intent.amount = Amount::new(100_000_000);
         input.before(20, at(0), 100_000_000, Some(500));
         let max = |cents| VelocityLimit::Value { minor_units: Amount::new(cents) };
@@ -430,7 +430,7 @@ mod tests {
 
     #[test]
     fn the_usage_of_a_limit_is_told_for_each_of_its_wallets() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         input.own(3, "rltc1qours");
         input.own(77, "rltc1qother");
         input.before(20, at(0), 50, None);
@@ -457,7 +457,7 @@ mod tests {
 
     #[test]
     fn a_client_is_listed_after_its_transfer_is_over() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let request = input.earlier_request(20, at(0), 50, None);
         input.usage.count(request.clone());
         input.usage.settle(request.transfer);
@@ -467,7 +467,7 @@ mod tests {
 
     #[test]
     fn velocity_counts_no_later_transfers() {
-        let mut input = PolicyInput::new();
+        let mut input = TestTransfer::new();
         let limit = velocity(DAY, LimitPer::All, units(150));
         input.before(20, at(0), 50, None);
         input.passes(&limit);

@@ -154,14 +154,14 @@ mod tests {
 
     #[test]
     fn wallet_ceiling_limits_one_payment() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         input.passes(&policy([rule("x-ceiling", ceiling(LTC, 100))]));
         input.is_refused(&policy([rule("x-ceiling", ceiling(LTC, 99))]), "x-ceiling");
     }
 
     #[test]
     fn a_ceiling_for_all_wallets_does_not_limit_the_colder_one() {
-        let input = PolicyInput::new();
+        let input = TestTransfer::new();
         let colder = input.intent.wallet;
         let [max, keep, low] = [99, 50, 0].map(Amount::new);
         let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder };

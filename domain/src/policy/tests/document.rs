@@ -47,7 +47,7 @@ fn every_kind_of_rule_has_tests_in_its_file() {
             || [Kind::Compromise, Kind::BookVelocity].contains(kind);
         assert!(
             is_compared,
-            "no test of {kind} compares a whole verdict with `PolicyInput::verdict`"
+            "no test of {kind} compares a whole verdict with `TestTransfer::verdict`"
         );
     }
 }

@@ -122,7 +122,7 @@ pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str
 
 /// A transfer, and what the log knew when it was requested.
 #[derive(Clone, Debug)]
-pub(in crate::policy) struct PolicyInput {
+pub(in crate::policy) struct TestTransfer {
     pub(in crate::policy) intent: Intent,
     pub(in crate::policy) maker: PersonId,
     /// The client's class.
@@ -138,7 +138,7 @@ pub(in crate::policy) struct PolicyInput {
     pub(in crate::policy) refills: Option<WalletId>,
 }
 
-impl PolicyInput {
+impl TestTransfer {
     /// A transfer of 100 base units of LTC to the exchange, on Monday at noon, without a price.
     pub(in crate::policy) fn new() -> Self {
         let people = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| PersonId(id(n))).collect();

@@ -127,14 +127,14 @@ pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
 }
 
 /// A transfer with earlier ones, now and then exactly at a limit.
-pub(in crate::policy) fn any_input() -> impl Strategy<Value = PolicyInput> {
+pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
     let history = vec((0..96_u64, 0..150_u128, prop::option::of(0..150_u128)), 0..8);
     let amount = prop_oneof![Just(50), Just(100), Just(101), Just(150), Just(200), 1..250_u128];
     let transfer = (amount, 5..15_u128, 96..192_u64, any::<bool>(), any::<bool>());
     let quoted = prop::option::of(0..1_200_u64);
     (history, transfer, quoted, 1..10_u128).prop_map(
         |(mut history, (amount, fee, hours, bank, eth), quoted, maker)| {
-            let mut input = PolicyInput::new();
+            let mut input = TestTransfer::new();
             input.at = at(hours * 3_600);
             input.maker = crate::PersonId(id(maker));
             history.sort_unstable();

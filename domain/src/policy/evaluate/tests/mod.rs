@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 #[test]
 fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {
-    let mut input = PolicyInput::new();
+    let mut input = TestTransfer::new();
     let mut open = policy([]);
     input.intent.asset = admit(&mut open, "usdc", "0xab");
     input.intent.network = input.intent.asset.network();
@@ -26,7 +26,7 @@ fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {
 
 #[test]
 fn the_value_of_a_token_is_that_of_its_whole_units() {
-    let mut input = PolicyInput::new();
+    let mut input = TestTransfer::new();
     let value = Demand::Velocity(Velocity {
         window_s: DAY,
         per: LimitPer::All,
@@ -47,8 +47,8 @@ fn the_value_of_a_token_is_that_of_its_whole_units() {
 #[test]
 fn an_amount_has_no_value_without_a_current_price() {
     let policy = policy([]);
-    let mut input = PolicyInput::new();
-    let worth = |input: &PolicyInput, at| {
+    let mut input = TestTransfer::new();
+    let worth = |input: &TestTransfer, at| {
         let worth = policy.worth(LTC, Amount::new(150_000_000), &input.prices, at);
         worth.map(|priced| priced.value)
     };
@@ -60,7 +60,7 @@ fn an_amount_has_no_value_without_a_current_price() {
 
 #[test]
 fn a_scope_applies_only_if_all_its_sets_match() {
-    let input = PolicyInput::new();
+    let input = TestTransfer::new();
     let forbid = |scope| policy([scoped("x-forbid", scope, Demand::Forbid)]);
     let fits: [Scope; 7] = [
         Scope { assets: BTreeSet::from([LTC, ETH]), ..Scope::default() },
@@ -101,7 +101,7 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
     let scope = Scope { over, ..Scope::default() };
     let above = policy([scoped("x-above", scope, Delay { seconds: 60 })]);
-    let mut input = PolicyInput::new();
+    let mut input = TestTransfer::new();
     input.is_refused(&above, "x-above");
     input.quote(LTC, 1, input.at);
     assert_eq!(input.ask(&above).delay_s, 0, "one cent is not above one cent");
@@ -111,7 +111,7 @@ fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
 
 #[test]
 fn every_verdict_says_what_the_rule_looked_at() {
-    let decision = PolicyInput::new().ask(&policy([]));
+    let decision = TestTransfer::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
     let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "fee-cap"];

@@ -37,10 +37,10 @@ fn rules() -> Vec<PolicyRule> {
 }
 
 /// Transfers for which each rule passes or refuses, for each of its reasons.
-fn inputs() -> Vec<PolicyInput> {
-    let mut good = PolicyInput::new();
+fn inputs() -> Vec<TestTransfer> {
+    let mut good = TestTransfer::new();
     good.quote(LTC, 100_000_000, good.at);
-    let changes: [fn(&mut PolicyInput); 13] = [
+    let changes: [fn(&mut TestTransfer); 13] = [
         |_| (),
         |w| w.intent.amount = Amount::new(201),
         |w| w.before(20, w.at, 100, Some(100)),
@@ -66,7 +66,7 @@ fn inputs() -> Vec<PolicyInput> {
         change(&mut input);
         input
     });
-    payments.chain([PolicyInput::new()]).collect()
+    payments.chain([TestTransfer::new()]).collect()
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn the_reasons_of_decisions_match_the_golden_file() {
     let mut policy = policy(rules());
     let mut decisions: Vec<_> = inputs().iter().map(|input| input.ask(&policy)).collect();
     policy.rules.clear();
-    decisions.push(PolicyInput::new().ask(&policy));
+    decisions.push(TestTransfer::new().ask(&policy));
     let kinds: BTreeSet<_> =
         decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
     // The other kinds compare their verdicts in their own files.

@@ -12,7 +12,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Command, Event, Refusal, Rule, State, Stream, Timestamp,
+    AddressPath, Aggregate as _, Amount, Command, Event, Refusal, ErrorCode, State, Stream, Timestamp,
     TransferId,
     audit::Authorised,
     cancellation_cap,
@@ -51,7 +51,7 @@ impl<'a> TransferContext<'a> {
     pub fn of(state: &'a State, transfer: TransferId) -> Result<Self, Refusal> {
         let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
         let Some(attempts) = attempts else {
-            return Err(Refusal::new(Rule::TransferState, "the transfer has no attempt"));
+            return Err(Refusal::new(ErrorCode::TransferState, "the transfer has no attempt"));
         };
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
@@ -253,7 +253,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<Checked, R
         (None, Some(receiver)) if receiver.path_of(&intent.destination).is_none() => {
             let reason =
                 "the destination is not an address of the wallet that must receive the payment";
-            return Err(Refusal::new(Rule::SignerAddress, reason));
+            return Err(Refusal::new(ErrorCode::SignerAddress, reason));
         }
         (None, _) => context.check_payment(&decoded, attempt)?,
         (Some(_), _) if decoded.payments.is_empty() => {}
@@ -334,7 +334,7 @@ fn check_event(
         }
         let reason =
             format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
-        return Err(Refusal::new(Rule::SignerAddress, reason));
+        return Err(Refusal::new(ErrorCode::SignerAddress, reason));
     }
     if let Event::Clearance(ClearanceEvent::Answered(answered)) = event {
         return check_ownership(answered);
@@ -430,7 +430,7 @@ fn check_lapsed(context: &TransferContext<'_>, time: Timestamp) -> Result<(), Re
         Some(final_expiry) => {
             let reason =
                 format!("a block can contain one of its transactions until {final_expiry}");
-            Err(Refusal::new(Rule::TimeLock, reason))
+            Err(Refusal::new(ErrorCode::TimeLock, reason))
         }
         None => Err(mismatch("one of its transactions never expires")),
     }
@@ -476,7 +476,7 @@ fn without_cost(takes: BTreeMap<SingleUse, Amount>) -> BTreeMap<SingleUse, Amoun
 }
 
 fn mismatch(reason: impl std::fmt::Display) -> Refusal {
-    Refusal::new(Rule::SignerIntentMismatch, reason.to_string())
+    Refusal::new(ErrorCode::SignerIntentMismatch, reason.to_string())
 }
 
 #[cfg(test)]

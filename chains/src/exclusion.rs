@@ -3,7 +3,7 @@
 
 use crate::Decoded;
 use std::collections::BTreeSet;
-use strongroom_domain::{Refusal, Rule, Timestamp, wallet::SingleUse};
+use strongroom_domain::{Refusal, ErrorCode, Timestamp, wallet::SingleUse};
 
 /// The time after its expiry in which a transaction can still get into a block, in seconds. Nodes compare the
 /// expiry with the time of the chain's head, and the newest blocks can be replaced.
@@ -50,13 +50,13 @@ impl Exclusion {
                 let reason = format!(
                     "attempt {attempt} may have been signed, and a block can contain it until {final_expiry}"
                 );
-                Err(Refusal::new(Rule::TimeLock, reason))
+                Err(Refusal::new(ErrorCode::TimeLock, reason))
             }
             None => {
                 let reason = format!(
                     "attempt {attempt} may have been signed, and it and this one could both confirm"
                 );
-                Err(Refusal::new(Rule::SignerAttemptConsumed, reason))
+                Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason))
             }
         }
     }
@@ -68,7 +68,7 @@ impl Exclusion {
             None => Ok(()),
             Some(expires) => {
                 let reason = format!("it expires at {expires}: expected {latest} at the latest");
-                Err(Refusal::new(Rule::SignerIntentMismatch, reason))
+                Err(Refusal::new(ErrorCode::SignerIntentMismatch, reason))
             }
         }
     }
@@ -94,9 +94,9 @@ mod tests {
             result.map_err(|refusal| refusal.rule)
         };
         assert_eq!(after(&exclusion(2, None), 0), Ok(()));
-        assert_eq!(after(&exclusion(1, None), u64::MAX), Err(Rule::SignerAttemptConsumed));
+        assert_eq!(after(&exclusion(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConsumed));
         let expiring = exclusion(1, Some(3_600));
-        assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S - 1), Err(Rule::TimeLock));
+        assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S - 1), Err(ErrorCode::TimeLock));
         assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S), Ok(()));
     }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, Rule, State, Timestamp,
+    Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, ErrorCode, State, Timestamp,
     TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, Custody, Protocol},
@@ -230,7 +230,7 @@ impl<'a> Context<'a> {
     /// Looks up a wallet that pays from its own address. Accepts a quarantined key, because the log
     /// may contain its earlier signatures.
     pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
-        let unknown = || Refusal::new(Rule::WalletState, "the log has no such wallet or key");
+        let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.charter.in_force()?.policy.tokens;

@@ -4,7 +4,7 @@
 
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
-    Address, Network, Refusal, Rule,
+    Address, Network, Refusal, ErrorCode,
     clearance::{About, Answered, Proof},
     statement,
 };
@@ -78,7 +78,7 @@ pub fn check_ownership(answered: &Answered) -> Result<(), Refusal> {
     let text = statement::ownership(*client, *network, address, *at, *nonce);
     let verified = messages(*network)
         .and_then(|family| family.check_message(*network, address, &text, signature));
-    verified.map_err(|error| Refusal::new(Rule::ClearanceInvalid, error.to_string()))
+    verified.map_err(|error| Refusal::new(ErrorCode::ClearanceInvalid, error.to_string()))
 }
 
 /// The form of signed messages on a network.

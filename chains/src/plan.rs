@@ -5,7 +5,7 @@ use crate::{Context, Family, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Network, Refusal, Rule, Spends, State, Sums, Tokens, Txid,
+    AddressPath, Amount, Bytes, Network, Refusal, ErrorCode, Spends, State, Sums, Tokens, Txid,
     call::Function,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
@@ -134,7 +134,7 @@ impl Payer {
     pub fn of(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
-        let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet or key");
+        let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.active()?;
         let accounts = request.payouts().iter().map(|payout| payout.account).chain([account]);

@@ -5,7 +5,7 @@ use crate::{Context, Sender, TransactionError, family::bad, messages};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Address, Asset, Bytes, ClientId, Refusal, Rule, State, TokenId, WalletId,
+    AccountId, Address, Asset, Bytes, ClientId, Refusal, ErrorCode, State, TokenId, WalletId,
     reserves::Proven, statement,
 };
 
@@ -19,7 +19,7 @@ pub(crate) fn check_reserve(state: &State, proven: &Proven) -> Result<(), Refusa
     });
     checked.map_err(|error| {
         let reason = format!("the wallet's signature for reserves: {error}");
-        Refusal::new(Rule::ReservesState, reason)
+        Refusal::new(ErrorCode::ReservesState, reason)
     })
 }
 

@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{TokenId, TokenParts};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, Rule,
+    Bytes, Digest, LogId, PersonId, Refusal, ErrorCode,
     approval_key::Evidence,
     charter::{CharterText, FoundingSignature, Person},
     policy::Label,
@@ -119,7 +119,7 @@ impl Sign {
         let entry = draft.charter.people.iter().find(|entry| entry.id == person);
         if entry.and_then(|entry| entry.approval_key(&key)).is_none() {
             let reason = format!("the draft doesn't contain this key for {person}");
-            return Err(Refusal::new(Rule::ApprovalKeyUnknown, reason).into());
+            return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
             say.text(&draft.text())?;
@@ -176,7 +176,7 @@ impl SignatureFile {
         });
         let (Some(entry), Some(id)) = (entry, TokenId::parse(&token.id)) else {
             let reason = format!("{person} has not signed this API token for this draft");
-            return Err(Refusal::new(Rule::CharterSignature, reason).into());
+            return Err(Refusal::new(ErrorCode::CharterSignature, reason).into());
         };
         Ok(Some((TokenParts::new(id, token.sha256), entry)))
     }

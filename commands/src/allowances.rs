@@ -9,7 +9,7 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Command, MoveLimits, Network, Refusal, Rule, State, Stream, Timestamp, TransferId,
+    Amount, Command, MoveLimits, Network, Refusal, ErrorCode, State, Stream, Timestamp, TransferId,
     account::Claim,
     allowance_move,
     charter::Role,
@@ -157,5 +157,5 @@ fn affordable_move(
         coins(in_account),
         coins(in_wallet),
     );
-    Err(Refusal::new(Rule::Budget, reason))
+    Err(Refusal::new(ErrorCode::Budget, reason))
 }

@@ -1,18 +1,18 @@
 //! Reads from the log's state what several jobs need.
 
 use strongroom_domain::{
-    KeyId, Network, Refusal, Rule, SignerId, State, WalletId, check_trusted,
+    KeyId, Network, Refusal, ErrorCode, SignerId, State, WalletId, check_trusted,
     key::{ActiveKey, Key},
     wallet::Holding,
 };
 
 pub(crate) fn holding(state: &State, wallet: WalletId) -> Result<&Holding, Refusal> {
-    let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet");
+    let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet");
     state.wallets.get(&wallet).ok_or_else(unknown)?.holding()
 }
 
 pub(crate) fn key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
-    state.keys.get(&key).ok_or_else(|| Refusal::new(Rule::KeyState, "there is no such key"))
+    state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::KeyState, "there is no such key"))
 }
 
 /// Returns the key if it may be used, because it is not quarantined, and its [`trusted_holders`].

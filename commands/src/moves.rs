@@ -19,7 +19,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, Quote, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Budget, Command, Intent, MoveLimits, Network,
-    Refusal, Rule, State, Stream, Timestamp, Tokens, TransferId, WalletId,
+    Refusal, ErrorCode, State, Stream, Timestamp, Tokens, TransferId, WalletId,
     charter::Role,
     key::ActiveKey,
     transfer::{Move, MoveRequested, Transfer, TransferRequest},
@@ -450,7 +450,7 @@ fn derive_address(
 ) -> Result<Step, Refusal> {
     let to = holding(state, wallet)?;
     let address = key_address(key_of(state, to)?, to.network, path)
-        .map_err(|error| Refusal::new(Rule::KeyState, error.to_string()))?;
+        .map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))?;
     let account = match path.branch {
         Branch::Change => None,
         Branch::Deposit => from.address_at(path).and_then(|(_, account)| account),

@@ -10,7 +10,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AccountId, Amount, ClientId, PersonId, ProposalId, Refusal, Rule, State,
+    AccountId, Amount, ClientId, PersonId, ProposalId, Refusal, ErrorCode, State,
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, Unusual},
@@ -323,10 +323,10 @@ pub(super) fn answerer(answer: &Row, name: String) -> String {
 /// Why the person who reads this can't answer.
 fn why_not_allowed(refusal: &Refusal) -> String {
     let hints = [
-        (Rule::MakerChecker, "You requested this, so somebody else must answer."),
-        (Rule::ApproverNotInGroup, "You are not among those who can answer."),
-        (Rule::RoleMissing, "Only approvers can answer."),
-        (Rule::AlreadyAnswered, "You have answered."),
+        (ErrorCode::MakerChecker, "You requested this, so somebody else must answer."),
+        (ErrorCode::ApproverNotInGroup, "You are not among those who can answer."),
+        (ErrorCode::RoleMissing, "Only approvers can answer."),
+        (ErrorCode::AlreadyAnswered, "You have answered."),
     ];
     let hint = hints.iter().find(|(rule, _)| *rule == refusal.rule);
     hint.map_or_else(

@@ -1,7 +1,7 @@
 //! Limits what internal moves may cost, because nobody approves them one by one. Each must be worth
 //! its cost, and a quorum limits the total of each rotation and of each day's upkeep.
 
-use crate::{Amount, FundsModel, Refusal, Rule, Timestamp, TransferId};
+use crate::{Amount, FundsModel, Refusal, ErrorCode, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Budget {
             "the move may cost {most}, but only {left} is left of the approved total of {total}: \
              ask a quorum for a higher total"
         );
-        Rule::Budget.refuse(reason)
+        ErrorCode::Budget.refuse(reason)
     }
 
     /// Counts a new move, with the most that it may cost.
@@ -157,7 +157,7 @@ mod tests {
         budget.check_cancellation(id(1), TOTAL).unwrap();
         budget.attempt(id(1), Amount::new(30), FundsModel::Nonces);
         budget.check_cancellation(id(1), TOTAL).unwrap();
-        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().rule, Rule::Budget);
+        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().rule, ErrorCode::Budget);
         budget.end(id(1));
         budget.check_cancellation(id(2), TOTAL).unwrap();
     }
@@ -168,7 +168,7 @@ mod tests {
         let mut budget = Budget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));
-        assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().rule, Rule::Budget);
+        assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().rule, ErrorCode::Budget);
         budget.check(Amount::new(40), TOTAL).unwrap();
         // A later attempt may state a lower cost, but an earlier one can still take effect.
         for cost in [5, 10, 1] {

@@ -11,7 +11,7 @@
 //! unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, Intent, Refusal, Rule, State, Txid, WalletId, decision,
+    AccountId, Amount, Asset, Intent, Refusal, ErrorCode, State, Txid, WalletId, decision,
     observation::{ChainFact, Observations},
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{Coin, OutPoint, Wallet, tokens_in},
@@ -206,7 +206,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
     };
     let reason =
         format!("a payment from wallet {other} was cancelled: pay the same amount from it first");
-    Rule::Cancellation.refuse(reason)
+    ErrorCode::Cancellation.refuse(reason)
 }
 
 /// Refuses a payment's first attempt unless it spends the outputs of the cancellations whose money
@@ -227,7 +227,7 @@ pub(crate) fn check_coins(
         "an earlier payment of this account was cancelled: spend an output of {id}, so that this \
          one is invalid if the cancellation never took effect"
     );
-    Rule::Cancellation.refuse(reason)
+    ErrorCode::Cancellation.refuse(reason)
 }
 
 /// Refuses to book money away that came back from a cancellation. The account that gets it wouldn't have to spend the
@@ -248,5 +248,5 @@ pub(crate) fn check_booking(
     let reason = format!(
         "only {bookable} can be booked, because the rest came back from a cancelled payment: pay that out first"
     );
-    Rule::Cancellation.refuse(reason)
+    ErrorCode::Cancellation.refuse(reason)
 }

@@ -4,7 +4,7 @@
 //! Nobody can use a forgotten id again, because a new one must be higher than all of them. That is no obstacle: an id
 //! begins with its date, like a UUID of version 7. Deposits have ids without a date, so the height of their block counts.
 
-use crate::{DepositId, Network, ProposalId, Refusal, Rule, Timestamp, TransferId, usage::hour_of};
+use crate::{DepositId, Network, ProposalId, Refusal, ErrorCode, Timestamp, TransferId, usage::hour_of};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -136,13 +136,13 @@ fn check(may_be_forgotten: bool, date: Timestamp, now: Timestamp) -> Result<(), 
         let reason = format!(
             "the id is of {date}, and ids of that time are forgotten: use a new one. An order of that day may have been carried out, so look for its reference before you order it again"
         );
-        return Rule::IdDate.refuse(reason);
+        return ErrorCode::IdDate.refuse(reason);
     }
     if date > now.plus_seconds(MAX_AHEAD_S) {
         let reason = format!(
             "the id is of {date}, which is in the future: use a UUID of version 7, or an order of today"
         );
-        return Rule::IdDate.refuse(reason);
+        return ErrorCode::IdDate.refuse(reason);
     }
     Ok(())
 }

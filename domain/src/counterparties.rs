@@ -3,7 +3,7 @@
 //! institution.
 
 use crate::{
-    Aggregate, Corrupt, Digest, ProposalId, Refusal, Rule, Timestamp, event::events, policy::Label,
+    Aggregate, Corrupt, Digest, ProposalId, Refusal, ErrorCode, Timestamp, event::events, policy::Label,
     text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -81,16 +81,16 @@ impl Counterparty {
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || ".-:".contains(c);
         if !is_lei(&self.lei.to_string()) {
-            return Rule::CounterpartyInvalid.refuse(
+            return ErrorCode::CounterpartyInvalid.refuse(
                 "its LEI has 20 letters and digits, of which the last two are check digits",
             );
         }
         if !is_country(&self.country.to_string()) {
             let reason = "its country has two capital letters, such as AT";
-            return Rule::CounterpartyInvalid.refuse(reason);
+            return ErrorCode::CounterpartyInvalid.refuse(reason);
         }
         if !self.host.to_string().chars().all(is_allowed) {
-            return Rule::CounterpartyInvalid.refuse(
+            return ErrorCode::CounterpartyInvalid.refuse(
                 "its host has no scheme and no path: write travel.bank.example or travel.bank.example:8443",
             );
         }
@@ -105,7 +105,7 @@ impl Counterparties {
         let owners = [self.by_key.get(&new.tls_key), self.by_host.get(&new.host)];
         if owners.into_iter().flatten().any(|owner| *owner != new.lei) {
             let reason = "another institution has this TLS key or host";
-            return Rule::CounterpartyInvalid.refuse(reason);
+            return ErrorCode::CounterpartyInvalid.refuse(reason);
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! nonces and fee rates are chosen later, for each attempt.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Digest, Network, Refusal, Rule, Sums, Timestamp, TransferId,
+    AccountId, Address, Amount, Asset, Digest, Network, Refusal, ErrorCode, Sums, Timestamp, TransferId,
     WalletId, call::Call, policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,7 @@ const MAX_REQUEST_BYTES: usize = 4_096;
 impl PaymentRequest {
     /// Refuses an invoice on a network that has none, a malformed one, and one that expires before it can be approved.
     pub(crate) fn check(&self, network: Network, now: Timestamp) -> Result<(), Refusal> {
-        let refuse = |reason: String| Rule::PaymentRequest.refuse(reason);
+        let refuse = |reason: String| ErrorCode::PaymentRequest.refuse(reason);
         if !network.has_own_node() {
             return refuse(format!("{network} has no invoices: name an address instead"));
         }
@@ -107,12 +107,12 @@ impl Intent {
         }
         if !self.asset.is_native() {
             let reason = "the network takes no tokens, so its fee can't come out of the amount";
-            return Rule::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reason);
         }
         let left = self.amount.checked_sub(fee).filter(|left| !left.is_zero());
         left.ok_or_else(|| {
             let reason = format!("a fee of {fee} would take the whole amount of {}", self.amount);
-            Refusal::new(Rule::FeeCap, reason)
+            Refusal::new(ErrorCode::FeeCap, reason)
         })
     }
 
@@ -135,7 +135,7 @@ impl Intent {
         let total = paid.checked_add(fee).ok_or_else(|| {
             let reason =
                 "payment and fee together are more than the ledger can count (2^128 base units)";
-            Refusal::new(Rule::AmountInvalid, reason)
+            Refusal::new(ErrorCode::AmountInvalid, reason)
         })?;
         Ok([(self.asset, total)].into())
     }

@@ -5,7 +5,7 @@
 //! opened, and must stay the same while people sign it.
 
 use crate::{
-    AccountId, Aggregate, ClientId, Corrupt, ProposalId, Refusal, Rule, SignerId, TextError,
+    AccountId, Aggregate, ClientId, Corrupt, ProposalId, Refusal, ErrorCode, SignerId, TextError,
     Timestamp, WalletId, event::events, policy::Label, text::as_text,
 };
 use serde::{Deserialize, Serialize};
@@ -139,11 +139,11 @@ impl Aggregate for Labels {
             return match changed.proposal {
                 // A client of the API repeats its request if the answer got lost.
                 None => Ok(Vec::new()),
-                Some(_) => Rule::LabelState.refuse(format!("{label} is its label already")),
+                Some(_) => ErrorCode::LabelState.refuse(format!("{label} is its label already")),
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labelled.is_relied_on() => Rule::LabelState.refuse(format!(
+            (Some(before), None) if labelled.is_relied_on() => ErrorCode::LabelState.refuse(format!(
                 "approvers know this {} as {before}: a quorum must agree to another label",
                 labelled.kind()
             )),

@@ -128,7 +128,7 @@ pub use item::Item;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
 pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
-pub use refusal::{Refusal, Rule};
+pub use refusal::{Refusal, ErrorCode};
 pub use state::State;
 pub use stream::Stream;
 pub use strongroom_eventlog::{Digest, Head, Position, Timestamp};

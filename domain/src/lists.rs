@@ -5,7 +5,7 @@
 //! may lack addresses that are still listed.
 
 use crate::{
-    Address, Aggregate, Corrupt, Digest, ProposalId, Refusal, Rule, Timestamp,
+    Address, Aggregate, Corrupt, Digest, ProposalId, Refusal, ErrorCode, Timestamp,
     charter::Signed,
     event::events,
     policy::{Label, ListRules},
@@ -84,7 +84,7 @@ pub enum Command {
 }
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::ListInvalid.refuse(reason)
+    ErrorCode::ListInvalid.refuse(reason)
 }
 
 impl Lists {

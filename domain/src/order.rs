@@ -3,7 +3,7 @@
 //! order takes effect only once, however often the server requests it.
 
 use crate::{
-    AccountId, Command, Intent, ProposalId, Refusal, Rule, State, Timestamp, TransferId,
+    AccountId, Command, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId,
     id::{dated, is_derived},
     policy::Label,
     proposal::Subject,
@@ -108,7 +108,7 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
     } else {
         return Ok(());
     };
-    Rule::IdTaken.refuse(format!("{earlier} has used this reference: see what became of it"))
+    ErrorCode::IdTaken.refuse(format!("{earlier} has used this reference: see what became of it"))
 }
 
 /// Refuses a payment whose id doesn't follow from its reference, or that has the id of an order without being one.
@@ -137,7 +137,7 @@ fn check_id(id: uuid::Uuid, expected: Option<uuid::Uuid>) -> Result<(), Refusal>
         }
         Some(_) | None => return Ok(()),
     };
-    Rule::Reference.refuse(reason)
+    ErrorCode::Reference.refuse(reason)
 }
 
 #[cfg(test)]

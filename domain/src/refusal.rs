@@ -9,13 +9,13 @@ use std::{fmt, str::FromStr};
 #[serde(deny_unknown_fields)]
 #[error("{rule}: {reason}")]
 pub struct Refusal {
-    pub rule: Rule,
+    pub rule: ErrorCode,
     /// What was wrong and what would be right, for people to read. Never contains a secret.
     pub reason: String,
 }
 
 impl Refusal {
-    pub fn new(rule: Rule, reason: impl Into<String>) -> Self {
+    pub fn new(rule: ErrorCode, reason: impl Into<String>) -> Self {
         Self { rule, reason: reason.into() }
     }
 }
@@ -24,9 +24,9 @@ macro_rules! rules {
     ($($(#[$doc:meta])* $variant:ident = $id:literal,)*) => {
         /// Every rule that can refuse a command or an order.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-        pub enum Rule { $($(#[$doc])* $variant,)* }
+        pub enum ErrorCode { $($(#[$doc])* $variant,)* }
 
-        impl Rule {
+        impl ErrorCode {
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
             /// The rule's stable name in events, problem documents and signers' answers.
@@ -275,20 +275,20 @@ rules! {
     SignerCheckpoint = "signer-checkpoint",
 }
 
-impl Rule {
+impl ErrorCode {
     /// Returns a refusal by this rule.
     pub(crate) fn refuse<T>(self, reason: impl Into<String>) -> Result<T, Refusal> {
         Err(Refusal::new(self, reason))
     }
 }
 
-impl fmt::Display for Rule {
+impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.id())
     }
 }
 
-impl FromStr for Rule {
+impl FromStr for ErrorCode {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
@@ -297,4 +297,4 @@ impl FromStr for Rule {
     }
 }
 
-as_text!(Rule);
+as_text!(ErrorCode);

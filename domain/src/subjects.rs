@@ -2,7 +2,7 @@
 //! id, and says nothing else about them.
 
 use crate::{
-    Aggregate, Corrupt, Digest, Refusal, Rule, SubjectId, Timestamp, charter::Signed,
+    Aggregate, Corrupt, Digest, Refusal, ErrorCode, SubjectId, Timestamp, charter::Signed,
     event::events, policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -171,16 +171,16 @@ impl Subjects {
 
     fn check_erasure(&self, erased: &Erased) -> Result<(), Refusal> {
         if erased.purposes.is_empty() {
-            return Rule::SubjectInvalid.refuse("it names no purpose");
+            return ErrorCode::SubjectInvalid.refuse("it names no purpose");
         }
         if erased.purposes.contains(&Purpose::Case) {
-            return Rule::SubjectInvalid.refuse("the log must not show whether there was a case");
+            return ErrorCode::SubjectInvalid.refuse("the log must not show whether there was a case");
         }
         let is_old = |purpose: &Purpose| {
             self.erased_at(erased.subject, *purpose).is_some_and(|at| erased.signed.at < at)
         };
         if erased.purposes.iter().any(is_old) {
-            return Rule::SubjectInvalid.refuse("the data was erased again since");
+            return ErrorCode::SubjectInvalid.refuse("the data was erased again since");
         }
         Ok(())
     }
@@ -211,12 +211,12 @@ impl Aggregate for Subjects {
                 Ok(Vec::new())
             }
             Command::DestroyKey(destroyed) if destroyed.oldest_backup > destroyed.signed.at => {
-                Rule::SubjectInvalid.refuse("backups from the future can't be gone")
+                ErrorCode::SubjectInvalid.refuse("backups from the future can't be gone")
             }
             Command::DestroyKey(destroyed) => Ok(vec![destroyed.into()]),
             Command::Seal(sealed) if sealed.until <= self.sealed_until() => Ok(Vec::new()),
             Command::Seal(sealed) if sealed.until > sealed.signed.at => {
-                Rule::SubjectInvalid.refuse("a day that isn't over can't be sealed")
+                ErrorCode::SubjectInvalid.refuse("a day that isn't over can't be sealed")
             }
             Command::Seal(sealed) => Ok(vec![sealed.into()]),
         }

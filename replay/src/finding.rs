@@ -3,7 +3,7 @@
 
 use std::{fmt::Display, path::Path};
 use strongroom_domain::{
-    DecodeError, Refusal, Rule, Unreadable, UnreadableEntry, audit::Violation,
+    DecodeError, Refusal, ErrorCode, Unreadable, UnreadableEntry, audit::Violation,
 };
 use strongroom_eventlog::{ChainError, Head, export::ExportError};
 
@@ -182,8 +182,8 @@ impl From<Violation> for Finding {
 }
 
 /// Distinguishes invalid signatures from other violations.
-fn fault_of(rule: Rule) -> Fault {
-    if [Rule::ApprovalSignature, Rule::CharterSignature, Rule::CeremonySignature].contains(&rule) {
+fn fault_of(rule: ErrorCode) -> Fault {
+    if [ErrorCode::ApprovalSignature, ErrorCode::CharterSignature, ErrorCode::CeremonySignature].contains(&rule) {
         Fault::BadSignature
     } else {
         Fault::Violation

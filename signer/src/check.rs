@@ -5,7 +5,7 @@ use strongroom_chains::{
     self as chains, Exclusion, Sender, SignedTx, SigningPayload, TransactionError, TransferContext,
 };
 use strongroom_domain::{
-    AddressPath, Bytes, KeyId, Network, Refusal, Rule, SignerId, Timestamp, TransferId,
+    AddressPath, Bytes, KeyId, Network, Refusal, ErrorCode, SignerId, Timestamp, TransferId,
     audit::Authorised, key::ActiveKey, transfer::ReturnPurpose,
 };
 
@@ -42,7 +42,7 @@ pub fn check(
 ) -> Result<Checked, Refusal> {
     let attempt = authorised.attempt();
     if !attempt.signers.contains(&me) {
-        return Err(Refusal::new(Rule::SignerNotInSet, "this attempt is for other signers"));
+        return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
     }
     let chains::Checked { sign, exclusion } =
         chains::check(&TransferContext::from(authorised), now)?;

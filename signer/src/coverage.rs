@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use strongroom_domain::{Refusal, Rule, Timestamp};
+use strongroom_domain::{Refusal, ErrorCode, Timestamp};
 use strongroom_eventlog::{Cosigner, KeyName};
 
 use crate::follower::SKEW_S;
@@ -58,7 +58,7 @@ impl Coverage {
             "{needed} witnesses must have cosigned entry {position}, but this signer knows of \
              {cosigned}"
         );
-        Err(Refusal::new(Rule::SignerNotCovered, reason))
+        Err(Refusal::new(ErrorCode::SignerNotCovered, reason))
     }
 
     /// Checks also that the cosignatures are recent by this signer's clock. So nobody can hide
@@ -80,7 +80,7 @@ impl Coverage {
             "{needed} witnesses must have cosigned entry {position} in the last {max_age_s} s by \
              this signer's clock, but only {cosigned} have: a newer checkpoint is needed"
         );
-        Err(Refusal::new(Rule::SignerCheckpointStale, reason))
+        Err(Refusal::new(ErrorCode::SignerCheckpointStale, reason))
     }
 
     fn count_witnesses(&self, position: u64, times: &RangeInclusive<u64>) -> usize {

@@ -10,7 +10,7 @@ use std::{fs::File, io::BufReader, path::Path};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::{InvalidEntry, LogVerifier, accept};
 use strongroom_domain::{
-    Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, SignerId, State, Stream,
+    Event, Head, Position, Recorded, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
     Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{Audited, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
@@ -291,7 +291,7 @@ impl Follower {
                 "entry {} is dated {}, but now it is {now}",
                 parsed.position, recorded.time
             );
-            return Err(Refusal::new(Rule::SignerClock, reason).into());
+            return Err(Refusal::new(ErrorCode::SignerClock, reason).into());
         }
         check_founding(&recorded, &self.pinned)?;
         check_resumption(&recorded, self.resumed.as_ref())?;
@@ -525,7 +525,7 @@ fn changes_witnesses(event: &Event) -> bool {
 }
 
 fn fork(reason: String) -> Refusal {
-    Refusal::new(Rule::SignerLogFork, reason)
+    Refusal::new(ErrorCode::SignerLogFork, reason)
 }
 
 /// Decodes an entry. If that fails although the payload has the right hash, a newer server has
@@ -552,7 +552,7 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
             | Unreadable::Event(_)
             | Unreadable::Edition(_)
     );
-    let rule = if is_genuine && is_unknown { Rule::SignerVersion } else { Rule::SignerLogFork };
+    let rule = if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };
     Refusal::new(rule, error.to_string())
 }
 

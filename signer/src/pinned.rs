@@ -2,7 +2,7 @@
 //! this signer with its own keys.
 
 use strongroom_domain::{
-    Command, Digest, Event, Position, Recorded, Refusal, Rule, SignerId,
+    Command, Digest, Event, Position, Recorded, Refusal, ErrorCode, SignerId,
     charter::{CharterEvent, Enrolment, LogResumed, SignerChange},
 };
 
@@ -27,10 +27,10 @@ pub(crate) fn check_founding(recorded: &Recorded, pinned: &Pinned) -> Result<(),
     if recorded.head.leaf != pinned.genesis {
         let reason =
             format!("entry 1 has leaf {}, but {} is pinned", recorded.head.leaf, pinned.genesis);
-        return Err(Refusal::new(Rule::SignerGenesis, reason));
+        return Err(Refusal::new(ErrorCode::SignerGenesis, reason));
     }
     let Command::Found(founded) = &recorded.command else {
-        return Err(Refusal::new(Rule::SignerGenesis, "entry 1 is not a charter"));
+        return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a charter"));
     };
     match founded.charter.signers.iter().find(|signer| signer.id == pinned.signer) {
         Some(enrolment) => check_own_keys(enrolment, pinned),
@@ -59,7 +59,7 @@ fn check_own_keys(enrolment: &Enrolment, pinned: &Pinned) -> Result<(), Refusal>
         return Ok(());
     }
     let reason = format!("the charter lists signer {} with other keys than it has", pinned.signer);
-    Err(Refusal::new(Rule::SignerGenesis, reason))
+    Err(Refusal::new(ErrorCode::SignerGenesis, reason))
 }
 
 /// Checks that the entry after a resumption's last common entry is the resumption that this
@@ -79,5 +79,5 @@ pub(crate) fn check_resumption(
         "entry {} must be the resumption that this signer's operator accepted",
         recorded.head.position
     );
-    Err(Refusal::new(Rule::LogResumption, reason))
+    Err(Refusal::new(ErrorCode::LogResumption, reason))
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    Bytes, Command, PersonId, ProposalId, Refusal, Rule, State,
+    Bytes, Command, PersonId, ProposalId, Refusal, ErrorCode, State,
     approval_key::{ApprovalKey, Evidence},
     can_answer,
     charter::{PeopleChange, Person, Role},
@@ -234,7 +234,7 @@ fn check_relayed(
     if !charter.machines.contains_key(&sender) || is_about_other || is_unknown {
         let reason = "only the compliance server passes answers on, and only about clearing or \
                       withholding a payment";
-        return Err(Refusal::new(Rule::RoleMissing, reason));
+        return Err(Refusal::new(ErrorCode::RoleMissing, reason));
     }
     charter.may(officer, &[Role::Compliance])
 }
@@ -307,7 +307,7 @@ impl Application {
             Some(ApprovalKey::WebAuthn { origin, .. }) if *origin != self.0.parts.origin => {
                 let reason =
                     format!("this passkey is for {origin}: answer there, or use another key");
-                Err(Refusal::new(Rule::ApprovalKeyUnknown, reason))
+                Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason))
             }
             _ => Ok(()),
         }
@@ -330,7 +330,7 @@ impl Application {
         // Otherwise a person with the role compliance could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::Machine { .. }) {
             let reason = "only the compliance server passes passkeys on";
-            return Err(Refusal::new(Rule::RoleMissing, reason).into());
+            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
         let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
         let subject = Subject::People(PeopleChange::AddKey { person, key });

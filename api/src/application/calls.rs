@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use strongroom_api_types::RequestedCall;
 use strongroom_domain::{
-    Address, Asset, Refusal, Rule, State,
+    Address, Asset, Refusal, ErrorCode, State,
     call::{Call, Function, ValueType},
 };
 
@@ -31,7 +31,7 @@ pub(super) fn complete(
             let address =
                 strongroom_chains::parse_address(asset.network(), value).map_err(|error| {
                     Refusal::new(
-                        Rule::CallInvalid,
+                        ErrorCode::CallInvalid,
                         format!("the value `{}`: {error}", parameter.name),
                     )
                 })?;

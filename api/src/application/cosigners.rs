@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_commands::transfer::{Cosigner, PsbtError, StoredAttempt};
 use strongroom_domain::{
-    Command, Refusal, Rule, TransferId, charter::Role, transfer::PartiallySigned,
+    Command, Refusal, ErrorCode, TransferId, charter::Role, transfer::PartiallySigned,
 };
 use utoipa::ToSchema;
 
@@ -116,7 +116,7 @@ impl Application {
         }
         if places.is_empty() {
             let reason = "somebody else has just recorded these signatures";
-            return Err(Refusal::new(Rule::AttemptState, reason).into());
+            return Err(Refusal::new(ErrorCode::AttemptState, reason).into());
         }
         let transaction = id.to_string();
         Ok(views::PsbtImported { transaction, attempt, places })

@@ -6,7 +6,7 @@ use strongroom_api_types::OpenProposal;
 use strongroom_chains::{canonicalise, parse_address};
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
-    AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, Rule, State,
+    AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, ErrorCode, State,
     charter::PeopleChange,
     deposit::Deposit,
     fact_content,
@@ -93,7 +93,7 @@ impl Application {
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let answer = self.answer(caller, once, command, response).await;
         if ordered.is_some()
-            && let Err(Failure::Refused(refusal @ Refusal { rule: Rule::IdTaken, .. })) = answer
+            && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) = answer
         {
             return Err(Failure::AlreadyProposed { refusal, proposal });
         }
@@ -151,7 +151,7 @@ impl Application {
             let why = node.why_unsupported(token).await;
             if let Some(why) = why.map_err(|error| Failure::Unavailable(error.to_string()))? {
                 let reason = format!("{asset} can't be admitted: {why}");
-                return Err(Refusal::new(Rule::PolicyInvalid, reason).into());
+                return Err(Refusal::new(ErrorCode::PolicyInvalid, reason).into());
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use strongroom_commands::{
     transfer::{FeeEstimate, check_payment, default_fee_cap, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Command, Event, Intent, PersonId, ProposalId, Refusal, Rule,
+    AccountId, AddressPath, Amount, Command, Event, Intent, PersonId, ProposalId, Refusal, ErrorCode,
     State, Stream, TransferId,
     charter::Role,
     decide,
@@ -117,7 +117,7 @@ impl Application {
                 coins(*amount),
                 coins(request.amount)
             );
-            return Err(Refusal::new(Rule::PaymentRequest, reason).into());
+            return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
         let fees_from = self.bus().read(|state| fees_from(state, request));
         let transfer = match (&request.reference, request.ordered) {
@@ -171,7 +171,7 @@ impl Application {
                 "the node knows no contract at {}: correct the allowlist",
                 intent.destination
             );
-            return Err(Refusal::new(Rule::DestinationRejects, reason).into());
+            return Err(Refusal::new(ErrorCode::DestinationRejects, reason).into());
         }
         Ok(intent)
     }
@@ -277,15 +277,15 @@ impl Application {
         let maker = maker.ok_or_else(|| {
             let reason =
                 "nobody requested it, because it stays in our wallets: an officer can stop it";
-            Refusal::new(Rule::NotTheMaker, reason)
+            Refusal::new(ErrorCode::NotTheMaker, reason)
         })?;
         if caller.person != maker {
             let reason = "only the person who requested the transfer can cancel it";
-            return Err(Refusal::new(Rule::NotTheMaker, reason).into());
+            return Err(Refusal::new(ErrorCode::NotTheMaker, reason).into());
         }
         let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
         let proposal = proposal.ok_or_else(|| {
-            Refusal::new(Rule::TransferState, format!("the transfer is {}", row.text("state")))
+            Refusal::new(ErrorCode::TransferState, format!("the transfer is {}", row.text("state")))
         })?;
         let person = caller.person;
         let command = if row.text("state") == "awaiting-approval" {
@@ -304,11 +304,11 @@ impl Application {
         let state = row.text("state").to_owned();
         if ["checking", "awaiting-approval"].contains(&state.as_str()) {
             let reason = "the transfer isn't approved yet, so nobody signs it";
-            return Err(Refusal::new(Rule::TransferState, reason).into());
+            return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         if !["approved", "signing", "signed", "broadcast", "confirmed"].contains(&state.as_str()) {
             let reason = format!("the transfer is {state}, so nobody signs it");
-            return Err(Refusal::new(Rule::TransferState, reason).into());
+            return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }
         let attempt_and_refusals = self.read(move |view| {
             let transaction = [id.to_string()];
@@ -331,7 +331,7 @@ impl Application {
 
 /// Adds the transfer's id if the request was refused because that transfer has used its reference.
 fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
-    if let Failure::Refused(refusal @ Refusal { rule: Rule::IdTaken, .. }) = failure {
+    if let Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. }) = failure {
         return Failure::RefusedAndRecorded { refusal, transfer };
     }
     failure
@@ -366,7 +366,7 @@ fn check_relayed(intent: &Intent) -> Result<(), Failure> {
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < least && !arrives.is_zero() {
         let reason = format!("nodes don't relay a payment of {arrives}: send at least {least}");
-        return Err(Refusal::new(Rule::AmountDust, reason).into());
+        return Err(Refusal::new(ErrorCode::AmountDust, reason).into());
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{
-    Command, Refusal, Rule, SignerId, State,
+    Command, Refusal, ErrorCode, SignerId, State,
     charter::Role,
     key::Key,
     signer::Visited,
@@ -144,7 +144,7 @@ impl Application {
                  which log is right (docs/operate/recovery.md)",
                 visited.head.position, visited.head.leaf
             );
-            return Err(Refusal::new(Rule::VisitInvalid, reason).into());
+            return Err(Refusal::new(ErrorCode::VisitInvalid, reason).into());
         }
         let response = json!({ "signer": visited.signer, "visit": visited.number });
         let recorded = self.answer(&caller, once, Command::RecordVisit(visited), response).await?;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    GAP_LIMIT, Intent, KeyId, MoveLimits, Network, Refusal, Rule, Timestamp, TransferId, WalletId,
+    GAP_LIMIT, Intent, KeyId, MoveLimits, Network, Refusal, ErrorCode, Timestamp, TransferId, WalletId,
     account::NameRequested,
     charter::Role,
     check_label,
@@ -109,7 +109,7 @@ impl Application {
         // A caller that is limited to some clients can't add another one.
         Self::require_client(&caller, request.client, || {
             let reason = "this credential is limited to some clients: name one of them in `client`";
-            Refusal::new(Rule::RoleMissing, reason).into()
+            Refusal::new(ErrorCode::RoleMissing, reason).into()
         })?;
         // Otherwise a typing error would make a new client, whose deposits nobody looks for.
         if let Some(client) = request.client
@@ -263,7 +263,7 @@ impl Application {
         let room = self.bus().read(|state| node_room(state, wallet))?;
         if amount > room {
             let reason = format!("the node may get {room} more at the moment, not {amount}");
-            return Err(Refusal::new(Rule::OwnNode, reason).into());
+            return Err(Refusal::new(ErrorCode::OwnNode, reason).into());
         }
 
         let node = self.0.parts.nodes.node(network);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use strongroom_domain::{Refusal, Rule, charter::Role};
+use strongroom_domain::{Refusal, ErrorCode, charter::Role};
 
 use crate::{
     caller::{Caller, Credential},
@@ -246,7 +246,7 @@ impl Authorisation {
             [] => format!("no role allows {operation} by {via}"),
             roles => format!("{operation} needs one of these roles: {}", roles.join(", ")),
         };
-        Err(Refusal::new(Rule::RoleMissing, reason).into())
+        Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
 
     /// Returns the roles with which the caller could use the operation, after a step-up if necessary.

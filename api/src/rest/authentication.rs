@@ -10,7 +10,7 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use strongroom_domain::{Refusal, Rule};
+use strongroom_domain::{Refusal, ErrorCode};
 
 use super::{Problem, Shared, operations};
 use crate::{
@@ -79,7 +79,7 @@ pub async fn check_caller(
 /// A route without an operation is refused, because nobody has decided who may use it.
 fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
     operations::of_route(method.as_str(), route.as_str())
-        .ok_or_else(|| Refusal::new(Rule::RoleMissing, "this route isn't available").into())
+        .ok_or_else(|| Refusal::new(ErrorCode::RoleMissing, "this route isn't available").into())
 }
 
 /// The first of these counts: a token, a signature, a cookie.

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use strongroom_domain::{PersonId, Refusal, Rule};
+use strongroom_domain::{PersonId, Refusal, ErrorCode};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
 use super::{
@@ -144,7 +144,7 @@ impl SignIn {
     async fn account(&self, current: &CurrentSession) -> Result<Account, Failure> {
         if current.session.invitation.is_some() {
             let reason = "until you have created a passkey, you can only read";
-            return Err(Refusal::new(Rule::RoleMissing, reason).into());
+            return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
         let credentials = self.people.get(current.session.person).await?;
         credentials.account.ok_or(Failure::Unauthenticated)

@@ -17,7 +17,7 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, Rule, Spends, Sums, Txid,
+    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, ErrorCode, Spends, Sums, Txid,
     key::Protocol,
     wallet::{Coin, Created, OutPoint, Tier, UtxoAdded, Wallet},
 };
@@ -257,7 +257,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
     for (number, bytes) in wrong.into_iter().enumerate() {
         let result = withdrawal.judge(bytes);
         assert!(result.is_err(), "case {number}");
-        refused(result, Rule::SignerIntentMismatch);
+        refused(result, ErrorCode::SignerIntentMismatch);
     }
 }
 

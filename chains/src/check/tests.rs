@@ -26,7 +26,7 @@ use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
     Address, AddressPath, Aggregate as _, Amount, Asset, Branch, Bytes, FundsModel, Intent,
-    Network, Refusal, Rule, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId, Txid,
+    Network, Refusal, ErrorCode, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId, Txid,
     key::{ActiveKey, CeremonyPlan, Proof, Protocol},
     transfer::{
         AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, Move, MoveRequested,
@@ -372,7 +372,7 @@ impl ApprovedWithdrawal {
     }
 }
 
-pub(crate) fn refused(result: Result<Checked, Refusal>, rule: Rule) {
+pub(crate) fn refused(result: Result<Checked, Refusal>, rule: ErrorCode) {
     assert_eq!(result.unwrap_err().rule, rule);
 }
 
@@ -403,7 +403,7 @@ fn a_payment_that_includes_the_fee_delivers_the_rest() {
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
         withdrawal.intent.includes_fee = false;
-        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -418,7 +418,7 @@ fn a_payment_may_use_as_much_gas_as_its_cap_covers() {
         ethereum::build(chain, &uncapped, NONCE, gas).unwrap().to_bytes()
     };
     withdrawal.judge(pay(CAP / 40)).unwrap();
-    refused(withdrawal.judge(pay(CAP / 40 + 1)), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(pay(CAP / 40 + 1)), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -441,18 +441,18 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
             Intent { amount: Amount::ZERO, destination: own, ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &[], NONCE);
-            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
         // The selector of `approve(address,uint256)`, which has the same arguments.
         let at = honest.0.windows(4).position(|four| four == [0xa9, 0x05, 0x9c, 0xbb]).unwrap();
         let mut approve = honest.clone();
         approve.0[at..at + 4].copy_from_slice(&[0x09, 0x5e, 0xa7, 0xb3]);
-        refused(withdrawal.judge(approve), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(approve), ErrorCode::SignerIntentMismatch);
         withdrawal.intent.includes_fee = true;
-        refused(withdrawal.judge(honest.clone()), Rule::AmountInvalid);
+        refused(withdrawal.judge(honest.clone()), ErrorCode::AmountInvalid);
         withdrawal.intent.includes_fee = false;
         withdrawal.tokens = Tokens::default();
-        refused(withdrawal.judge(honest), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(honest), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -501,7 +501,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             Intent { destination: own, ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &[], NONCE);
-            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
         let input = TxEip1559::decode(&mut &honest.0[1..]).unwrap().input.to_vec();
         let arguments: Vec<&[u8]> = input[4..].chunks(32).collect();
@@ -527,7 +527,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("a second encoding", with_more_before_address),
         ] {
             let result = withdrawal.judge(calling(&honest, data));
-            assert_eq!(result.unwrap_err().rule, Rule::SignerIntentMismatch, "{standard}: {what}");
+            assert_eq!(result.unwrap_err().rule, ErrorCode::SignerIntentMismatch, "{standard}: {what}");
         }
     }
 }
@@ -548,7 +548,7 @@ fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
         let cancellation_cap = Amount::ZERO;
         let case =
             TransferContext { attempts, wallet: withdrawal.of(), receiver, cancellation_cap };
-        refused(check(&case, NOW), Rule::SignerAddress);
+        refused(check(&case, NOW), ErrorCode::SignerAddress);
     }
 }
 
@@ -574,11 +574,11 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                 }
             }
             let cut = Bytes(payment.0[..at].to_vec());
-            refused(withdrawal.judge(cut), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(cut), ErrorCode::SignerIntentMismatch);
         }
         let mut longer = payment.clone();
         longer.0.push(0);
-        refused(withdrawal.judge(longer), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(longer), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -598,17 +598,17 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
             Intent { amount: sats(PAID - 1), ..approved.clone() },
         ] {
             let payment = withdrawal.payment(&wrong, &coins(), NONCE);
-            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
         // The log has another fee.
         let payment = withdrawal.payment(&approved, &coins(), NONCE);
-        refused(withdrawal.judge_for(payment.clone(), -1), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge_for(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
         if network.caps_costs() {
-            refused(withdrawal.judge_for(payment.clone(), 1), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge_for(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
         }
         // The fee is above the approved cap.
         withdrawal.intent.fee_cap = Amount::new(1);
-        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -622,7 +622,7 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
         let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(CAP) - i128::try_from(cost).unwrap();
         assert_eq!(withdrawal.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
-        refused(withdrawal.judge_for(payment, room + 1), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge_for(payment, room + 1), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -634,7 +634,7 @@ fn a_destination_in_another_spelling_is_refused() {
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let other = withdrawal.intent.destination.as_str().to_uppercase().replace("0X", "0x");
         withdrawal.intent.destination = other.parse().unwrap();
-        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -643,7 +643,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &[coin(2, 5_000_000)], OTHER_NONCE);
-        refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         // The amount of the UTXO differs from the log's, or the reservation of the account is below
         // the payment.
         let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
@@ -653,7 +653,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
             let reserved = balance.reserved.get_mut(&id).unwrap();
             reserved.sums = native(network, PAID);
         }
-        refused(withdrawal.judge(honest), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(honest), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -670,7 +670,7 @@ fn a_payment_on_another_network_is_refused() {
         for other in others.filter(|other| !is_alike(other)) {
             let other_withdrawal = ApprovedWithdrawal::on(other);
             let payment = other_withdrawal.payment(&other_withdrawal.intent, &coins(), NONCE);
-            refused(withdrawal.judge(payment), Rule::SignerIntentMismatch);
+            refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
     }
 }
@@ -692,7 +692,7 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
             let returns = ReturnPurpose::Cancellation;
             let attempt = AttemptAuthorised { attempt: 2, ..attempt };
             withdrawal.record(ReturnAuthorised { returns, attempt });
-            refused(withdrawal.check(), Rule::SignerIntentMismatch);
+            refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
         }
     }
 }
@@ -728,8 +728,8 @@ fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
         Intent { destination, amount, includes_fee: true, ..withdrawal.intent.clone() };
     let joins = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
     assert!(withdrawal.judge_move(AddressPath::OWN, joins.clone()).is_ok());
-    refused(withdrawal.judge_move(AddressPath::OWN, honest), Rule::SignerIntentMismatch);
-    refused(withdrawal.judge(joins), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge_move(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -747,11 +747,11 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         withdrawal.record(attempt);
         let rule = match network.funds() {
             // What the first attempt spends is only in the reservation.
-            FundsModel::Outputs if network.has_tokens() => Rule::SignerIntentMismatch,
-            FundsModel::Outputs | FundsModel::Nonces => Rule::SignerAttemptConsumed,
+            FundsModel::Outputs if network.has_tokens() => ErrorCode::SignerIntentMismatch,
+            FundsModel::Outputs | FundsModel::Nonces => ErrorCode::SignerAttemptConsumed,
             // The transaction is another transfer's.
             FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-                Rule::SignerIntentMismatch
+                ErrorCode::SignerIntentMismatch
             }
         };
         refused(withdrawal.check(), rule);
@@ -780,13 +780,13 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
             let result = check(&withdrawal.case(), hours(1).plus_seconds(seconds));
             result.map(drop).map_err(|refusal| refusal.rule)
         };
-        assert_eq!([after(599), after(600)], [Err(Rule::TimeLock), Ok(())]);
+        assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
     }
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let day = pay(&withdrawal, 24);
     let longer = pay(&withdrawal, 25);
     withdrawal.judge(day).unwrap();
-    refused(withdrawal.judge(longer), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(longer), ErrorCode::SignerIntentMismatch);
 }
 
 /// A transaction that fails there costs its fee, and the next one can still pay. So a server could have one after
@@ -859,11 +859,11 @@ fn a_cancellation_must_return_everything() {
         // A cancellation is not the approved payment, and a payment is not a cancellation.
         withdrawal.transfer = before.clone();
         withdrawal.record(cancellation);
-        refused(withdrawal.check(), Rule::SignerIntentMismatch);
+        refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
         withdrawal.transfer = before;
         let attempt = withdrawal.attempt(payment);
         withdrawal.record(ReturnAuthorised { returns, attempt });
-        refused(withdrawal.check(), Rule::SignerIntentMismatch);
+        refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -900,7 +900,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
         ethereum::cancel(ethereum::Chain::of(network).unwrap(), own, NONCE, gas).unwrap();
     let attempt = withdrawal.attempt(unsigned.to_bytes());
     withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
-    refused(withdrawal.check(), Rule::SignerIntentMismatch);
+    refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     let attempts = withdrawal.transfer.attempts().unwrap();
     let cancellation_cap = sats(3 * CAP);
     let case =
@@ -944,7 +944,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
         "a child counts with its parent's coins"
     );
     // The parent doesn't exist, or a cancellation is the parent.
-    refused(judge_child(&mut withdrawal, 2, &first_child).0, Rule::SignerIntentMismatch);
+    refused(judge_child(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
     withdrawal.transfer = after;
     // Another payment excludes neither the first attempt nor its child.
     let reserved = withdrawal.holding.clone();
@@ -954,7 +954,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let another = withdrawal.spend(chain, &withdrawal.intent, &others);
     let attempt = withdrawal.attempt(another.to_bytes());
     withdrawal.record(attempt);
-    refused(withdrawal.check(), Rule::SignerAttemptConsumed);
+    refused(withdrawal.check(), ErrorCode::SignerAttemptConsumed);
     (withdrawal.transfer, withdrawal.holding) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
     let higher = Bid { replaced: Some(first_child.fee().unwrap()), ..bid };
@@ -969,11 +969,11 @@ fn a_child_spends_only_the_change_of_its_parent() {
     withdrawal.sign();
     let of_second = child_of(&withdrawal, &second, higher);
     assert!(judge_child(&mut withdrawal, number, &of_second).0.is_ok());
-    refused(judge_child(&mut withdrawal, 1, &of_second).0, Rule::SignerIntentMismatch);
+    refused(judge_child(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
     // The fees of child and parent together exceed the cap.
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.fee_cap = second.fee().unwrap();
-    refused(judge_child(&mut withdrawal, number, &of_second).0, Rule::SignerIntentMismatch);
+    refused(judge_child(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
 }
 
 /// The key whose public half is [`KEY`] is 1. RFC 6979, low s.
@@ -1017,7 +1017,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     let twice = Intent { amount: sats(2 * PAID), ..withdrawal.intent.clone() };
     // The second transaction has valid signatures too, but makes the payment of another transfer.
     for (paid, expected) in
-        [(withdrawal.intent.clone(), Ok(())), (twice, Err(Rule::SignerIntentMismatch))]
+        [(withdrawal.intent.clone(), Ok(())), (twice, Err(ErrorCode::SignerIntentMismatch))]
     {
         let payment = withdrawal.payment(&paid, &coins(), NONCE);
         let decoded =
@@ -1028,14 +1028,14 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
         let before = withdrawal.transfer.clone();
         withdrawal.record(signed.clone());
         assert_eq!(complete(&withdrawal, 1), expected);
-        assert_eq!(complete(&withdrawal, 2), Err(Rule::SignerIntentMismatch));
+        assert_eq!(complete(&withdrawal, 2), Err(ErrorCode::SignerIntentMismatch));
         for wrong in [
             AttemptSigned { raw: Bytes::default(), ..signed.clone() },
             AttemptSigned { transaction: "".into(), ..signed },
         ] {
             withdrawal.transfer = before.clone();
             withdrawal.record(wrong);
-            assert_eq!(complete(&withdrawal, 1), Err(Rule::SignerIntentMismatch));
+            assert_eq!(complete(&withdrawal, 1), Err(ErrorCode::SignerIntentMismatch));
         }
     }
 }
@@ -1056,7 +1056,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let judge =
         |coins: &[Coin]| check_change(&withdrawal.case(), 1, coins).map_err(|refusal| refusal.rule);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
-    assert_eq!(judge(&[]), Err(Rule::SignerIntentMismatch), "signers would never spend it");
+    assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "signers would never spend it");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
     for invented in [
         paid,
@@ -1064,10 +1064,10 @@ fn only_what_the_signed_transaction_returns_is_change() {
         Coin { path: AddressPath::deposit(1), ..change.clone() },
         Coin { outpoint: another, ..change.clone() },
     ] {
-        assert_eq!(judge(&[change.clone(), invented]), Err(Rule::SignerIntentMismatch));
+        assert_eq!(judge(&[change.clone(), invented]), Err(ErrorCode::SignerIntentMismatch));
     }
     let unsigned = check_change(&withdrawal.case(), 2, &[change]);
-    assert_eq!(unsigned.unwrap_err().rule, Rule::SignerIntentMismatch);
+    assert_eq!(unsigned.unwrap_err().rule, ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -1088,10 +1088,10 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     assert_eq!(outputs.len(), 2);
     for (vout, output) in (0..).zip(&outputs) {
         let pays_receiver = output.value.to_sat() == PAID;
-        let expected = if pays_receiver { Ok(()) } else { Err(Rule::SignerIntentMismatch) };
+        let expected = if pays_receiver { Ok(()) } else { Err(ErrorCode::SignerIntentMismatch) };
         assert_eq!(judge(vout), expected, "output {vout}");
     }
-    assert_eq!(judge(2), Err(Rule::SignerIntentMismatch));
+    assert_eq!(judge(2), Err(ErrorCode::SignerIntentMismatch));
 }
 
 impl ApprovedWithdrawal {
@@ -1151,7 +1151,7 @@ fn a_batch_has_exactly_one_output_for_each_member() {
             &[3_000_001, 1_999_999, 3_000_000],
             &[3_000_000, 2_000_000, 3_000_000, 2_000_000],
         ] {
-            refused(with_batch(network, paid, &APPROVED).check(), Rule::SignerIntentMismatch);
+            refused(with_batch(network, paid, &APPROVED).check(), ErrorCode::SignerIntentMismatch);
         }
     }
 }

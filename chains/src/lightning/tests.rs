@@ -18,7 +18,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::time::Duration;
 use strongroom_domain::{
-    Address, Amount, Bytes, Intent, Network, Rule, deposit::BlockRef, transfer::ReturnPurpose,
+    Address, Amount, Bytes, Intent, Network, ErrorCode, deposit::BlockRef, transfer::ReturnPurpose,
 };
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
@@ -121,7 +121,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     let honest = pay(&withdrawal, &text, 300);
     assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
     let late = pay(&withdrawal, &text, VALID_S + 1);
-    refused(withdrawal.judge(late), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(late), ErrorCode::SignerIntentMismatch);
     // Another payee with the same payment hash and amount, and another amount of the same payee.
     for other in [
         new_invoice(Currency::Regtest, Some(60_000_000), 2),
@@ -129,16 +129,16 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
         new_invoice(Currency::Bitcoin, Some(60_000_000), 1),
     ] {
         let order = pay(&withdrawal, &other, 300);
-        refused(withdrawal.judge(order), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(order), ErrorCode::SignerIntentMismatch);
     }
     // Money that is approved for an invoice opens no channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
     let opens = order(&withdrawal.of(), Act::Open { peer, amount, max_fee }, 300);
-    refused(withdrawal.judge(opens), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
     let mut unasked = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&unasked, &text, 300);
-    refused(unasked.judge(order), Rule::SignerIntentMismatch);
+    refused(unasked.judge(order), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]

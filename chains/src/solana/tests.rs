@@ -18,7 +18,7 @@ use crate::{
 use ed25519_dalek::{Signer as _, SigningKey};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
-use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, Rule, TransferId};
+use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, ErrorCode, TransferId};
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
@@ -194,7 +194,7 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     for (number, bytes) in cases.into_iter().enumerate() {
         let result = withdrawal.judge(bytes);
         assert!(result.is_err(), "case {number}");
-        refused(result, Rule::SignerIntentMismatch);
+        refused(result, ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -228,7 +228,7 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     // An account that has nothing at the end of its transaction doesn't exist.
     let vanishes = Transaction { rent: 0, ..first };
     for wrong in [other, vanishes] {
-        refused(withdrawal.judge(wrong.encode().unwrap().into()), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(wrong.encode().unwrap().into()), ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -254,7 +254,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
         paths.sort();
         assert_eq!(paths, [None, Some(CLIENT.into())]);
         let result = withdrawal.judge_move(CLIENT, wrong.encode().unwrap().into());
-        refused(result, Rule::SignerIntentMismatch);
+        refused(result, ErrorCode::SignerIntentMismatch);
     }
 }
 
@@ -275,7 +275,7 @@ fn a_token_must_match_the_policy() {
     ] {
         let mut changed = honest.clone();
         changed.pays.as_mut().unwrap().token = Some(wrong);
-        refused(withdrawal.judge(changed.encode().unwrap().into()), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(changed.encode().unwrap().into()), ErrorCode::SignerIntentMismatch);
     }
 }
 

@@ -16,7 +16,7 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Bytes, Intent, Network, Rule, Tokens, Txid,
+    Address, AddressPath, Amount, Bytes, Intent, Network, ErrorCode, Tokens, Txid,
     transfer::ReturnPurpose, wallet::SingleUse,
 };
 
@@ -125,7 +125,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&SingleUse::Nonce(0)]));
     let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), 0);
-    refused(withdrawal.judge(first), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(first), ErrorCode::SignerIntentMismatch);
 }
 
 /// A second call and an upgrade are among the refused transactions.
@@ -154,7 +154,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let wrong = Intent { asset: other, ..withdrawal.intent.clone() };
     let wrong = unsigned(&withdrawal.of(), Some(&wrong), NONCE);
     for wrong in [wrong, coins] {
-        refused(withdrawal.judge(wrong), Rule::SignerIntentMismatch);
+        refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     }
     // The client's address pays for its own moves.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
@@ -162,10 +162,10 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
     let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
-    refused(withdrawal.judge(moved), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
     withdrawal.tokens = Tokens::default();
-    refused(withdrawal.judge(unsigned_without_policy(&usdc, &payee)), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(unsigned_without_policy(&usdc, &payee)), ErrorCode::SignerIntentMismatch);
     for (id, is_allowed) in [
         (format!("erc20:{}", usdc.as_str().to_lowercase()), true),
         (format!("erc20:{strk}"), false),

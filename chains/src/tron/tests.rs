@@ -13,7 +13,7 @@ use crate::{
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
-use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, Rule, Timestamp, TransferId};
+use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, ErrorCode, Timestamp, TransferId};
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 const FEE_LIMIT: u64 = 1_000_000;
@@ -128,13 +128,13 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let honest = unsigned(&withdrawal.of(), &withdrawal.intent);
     assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
     let wrong = unsigned(&withdrawal.of(), &Intent { asset: other, ..withdrawal.intent.clone() });
-    refused(withdrawal.judge(wrong), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // The client's address pays for its own moves.
     let moved = unsigned(&Context { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
     let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_move(CLIENT, honest), Rule::SignerIntentMismatch);
-    refused(withdrawal.judge(moved), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
 }
 
 /// Two clients can withdraw the same amount to the same exchange in the same second.
@@ -145,7 +145,7 @@ fn no_two_transfers_have_the_same_transaction() {
     let other_transaction =
         unsigned(&Context { transfer: Some(other), ..withdrawal.of() }, &withdrawal.intent);
     assert_ne!(other_transaction, unsigned(&withdrawal.of(), &withdrawal.intent));
-    refused(withdrawal.judge(other_transaction), Rule::SignerIntentMismatch);
+    refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, Event, Intent,
-    PersonId, ProposalId, Refusal, Rule,
+    PersonId, ProposalId, Refusal, ErrorCode,
     charter::{Machine, PeopleChange, Role},
     deposit::{DepositSeen, Origin},
     policy::{Label, Policy},
@@ -236,7 +236,7 @@ impl Steps for TestLedger {
     }
 
     fn refuse_attempt(&mut self, n: u8) -> Outcome {
-        let (rule, reason) = (Rule::SignerExpired, "too late".to_owned());
+        let (rule, reason) = (ErrorCode::SignerExpired, "too late".to_owned());
         let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
         self.execute(Command::RecordRefusal { transfer: transfer(n), refused })
     }

@@ -4,7 +4,7 @@
 use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
-use strongroom_domain::{Actor, Command, Event, Recorded, Refusal, Rule, State, Stream, Timestamp};
+use strongroom_domain::{Actor, Command, Event, Recorded, Refusal, ErrorCode, State, Stream, Timestamp};
 use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;
@@ -130,7 +130,7 @@ impl Core {
         let idempotency = Idempotency { caller, key, request_sha256, outcome };
         // Checked before the entry is applied, because an append that the log refuses later stops the bus.
         let valid = idempotency.validate();
-        valid.map_err(|error| Refusal::new(Rule::EntrySize, error.to_string()))?;
+        valid.map_err(|error| Refusal::new(ErrorCode::EntrySize, error.to_string()))?;
         Ok(idempotency)
     }
 
@@ -147,7 +147,7 @@ impl Core {
         if payload.len() > PAYLOAD_LIMIT {
             let size = payload.len();
             let reason = format!("its entry would have {size} bytes, at most {PAYLOAD_LIMIT} fit");
-            return Err(Refusal::new(Rule::EntrySize, reason).into());
+            return Err(Refusal::new(ErrorCode::EntrySize, reason).into());
         }
         let elements = Payload::parse(&payload).map_err(|error| self.stop(error.to_string()))?;
         let payload_root = elements.root();
@@ -163,7 +163,7 @@ impl Core {
         if Recorded::read(&entry, head.leaf, &payload).as_ref() != Ok(&recorded) {
             let reason =
                 "its entry would not decode to the same command and events: check its values";
-            return Err(Refusal::new(Rule::LogUnlawful, reason).into());
+            return Err(Refusal::new(ErrorCode::LogUnlawful, reason).into());
         }
         let evolved = self.state.evolve(&recorded);
         evolved.map_err(|error| self.stop(format!("a decision can't be applied: {error}")))?;

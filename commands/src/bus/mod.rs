@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, PersonId, ProposalId, Refusal, Rule, State, Timestamp, proposal_context,
+    Actor, Command, PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp, proposal_context,
     statement::{self, Answer},
 };
 use strongroom_store::{AppendLog, Position, ReadError};
@@ -137,7 +137,7 @@ impl Bus {
             // The statement names the entry that opened the proposal by its hash. Until that entry is durable, a crash
             // can put another one in its place, and then nobody could use the signature.
             let answers = answers.filter(|_| context.opened_at.position <= durable);
-            let not_open = || Refusal::new(Rule::ProposalNotOpen, "the proposal is not open");
+            let not_open = || Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open");
             let answers = answers.ok_or_else(not_open)?;
             Ok(statement::approval(state, &context, answers, answer, approver))
         })

@@ -17,7 +17,7 @@ use crate::{
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Actor, Bytes, Command, KeyId, Refusal, Rule, SignerId,
+    Actor, Bytes, Command, KeyId, Refusal, ErrorCode, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
     protocol::{Order, PrivateMessage, Reply, Work},
 };
@@ -182,7 +182,7 @@ impl Ceremonies {
                 Command::ConfirmEpoch { key, confirmed }
             }
             // The signer has read in the log that the change is over, and the server will soon see that, too.
-            (Work::Change { .. }, Reply::Refused(refusal)) if refusal.rule == Rule::SignerKey => {
+            (Work::Change { .. }, Reply::Refused(refusal)) if refusal.rule == ErrorCode::SignerKey => {
                 return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
             }
             (_, other) => return Err(stop_after_reply(signer, other)),
@@ -198,8 +198,8 @@ impl Ceremonies {
 fn stop_after_refusal(refusal: &Refusal) -> Stop {
     match refusal.rule {
         // The ceremony is over, or another try has begun. The job's next step reads the new state.
-        Rule::KeyState => Stop::Wait(refusal.to_string()),
-        Rule::CeremonyDisagreement => Stop::Restart(refusal.to_string()),
+        ErrorCode::KeyState => Stop::Wait(refusal.to_string()),
+        ErrorCode::CeremonyDisagreement => Stop::Restart(refusal.to_string()),
         _ => Stop::fail(refusal.to_string()),
     }
 }

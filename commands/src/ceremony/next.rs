@@ -5,7 +5,7 @@
 use crate::{signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Rule, SignerId,
+    ErrorCode, SignerId,
     key::{Custody, Key},
     protocol::{PrivateMessage, Reply},
 };
@@ -94,7 +94,7 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
             let reason = format!("signer {signer}: {refusal}");
             if ends_by_itself(refusal.rule) {
                 Stop::Wait(reason)
-            } else if refusal.rule == Rule::SignerProtocol {
+            } else if refusal.rule == ErrorCode::SignerProtocol {
                 Stop::Restart(reason)
             } else {
                 Stop::fail(reason)
@@ -110,8 +110,8 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
 
 /// Whether the refusal ends by itself, because the signer only lags behind, lacks a recent
 /// checkpoint, or a clock is wrong.
-const fn ends_by_itself(rule: Rule) -> bool {
-    wants_checkpoint(rule) || matches!(rule, Rule::SignerLogBehind | Rule::SignerClock)
+const fn ends_by_itself(rule: ErrorCode) -> bool {
+    wants_checkpoint(rule) || matches!(rule, ErrorCode::SignerLogBehind | ErrorCode::SignerClock)
 }
 
 /// Sorts encrypted messages by receiver, then by sender. Drops messages that name another sender

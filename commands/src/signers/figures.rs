@@ -7,7 +7,7 @@ use std::{
     sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
-    Refusal, Rule, SignerId, Timestamp, TransferId,
+    Refusal, ErrorCode, SignerId, Timestamp, TransferId,
     charter::{NEWEST_EDITION, UnknownEdition},
     check_trusted,
     protocol::{Order, Work},
@@ -81,7 +81,7 @@ impl Signers {
                         "signer {id} doesn't say which editions it knows: connect it, or quarantine it"
                     ),
                 };
-                return Err(Refusal::new(Rule::Edition, reason));
+                return Err(Refusal::new(ErrorCode::Edition, reason));
             }
             Ok(())
         })

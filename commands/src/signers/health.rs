@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    KeyId, Rule, SignerId, Stream,
+    KeyId, ErrorCode, SignerId, Stream,
     charter::Role,
     protocol::{Order, Reply},
 };
@@ -194,7 +194,7 @@ impl Signers {
             Ok(Reply::Usable) => {}
             // The signer will never use the key again. The next order for a signature shows why.
             Ok(Reply::Refused(refusal))
-                if matches!(refusal.rule, Rule::SignerNotInSet | Rule::KeyState) => {}
+                if matches!(refusal.rule, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
             _ => return Err(StepError::Unavailable(reason)),
         }
         self.lock_unusable_keys().remove(&(signer, key));

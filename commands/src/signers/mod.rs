@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_domain::{
-    KeyId, Rule, SignerId,
+    KeyId, ErrorCode, SignerId,
     protocol::{Order, Reply},
 };
 use strongroom_transport::TlsKey;
@@ -178,30 +178,30 @@ impl Signers {
 
 /// Whether a signer may accept the same order later. It is behind the log, has restarted or wants a
 /// newer checkpoint, or its state is newer than the server's.
-pub(crate) const fn is_temporary(rule: Rule) -> bool {
+pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
     wants_checkpoint(rule)
         || matches!(
             rule,
-            Rule::SignerLogBehind
-                | Rule::SignerProtocol
-                | Rule::SignerClock
-                | Rule::TransferState
-                | Rule::AttemptState
+            ErrorCode::SignerLogBehind
+                | ErrorCode::SignerProtocol
+                | ErrorCode::SignerClock
+                | ErrorCode::TransferState
+                | ErrorCode::AttemptState
                 // Meanwhile other signers are asked. A quorum may release this one.
-                | Rule::SignerQuarantined
+                | ErrorCode::SignerQuarantined
                 // Other custodians can visit it.
-                | Rule::CustodianApproved
+                | ErrorCode::CustodianApproved
                 // The signer read about the freeze before the server did, or its clock is behind.
                 // It signs once the freeze is lifted or the time lock is over.
-                | Rule::Frozen
-                | Rule::TimeLock
+                | ErrorCode::Frozen
+                | ErrorCode::TimeLock
                 // The compliance server answers again before its answers become too old.
-                | Rule::ClearanceMissing
+                | ErrorCode::ClearanceMissing
         )
 }
 
 /// Whether a signer refuses only because it needs more or newer cosignatures. Then the same order
 /// can be repeated.
-pub(crate) const fn wants_checkpoint(rule: Rule) -> bool {
-    matches!(rule, Rule::SignerNotCovered | Rule::SignerCheckpointStale)
+pub(crate) const fn wants_checkpoint(rule: ErrorCode) -> bool {
+    matches!(rule, ErrorCode::SignerNotCovered | ErrorCode::SignerCheckpointStale)
 }

@@ -19,7 +19,7 @@ use crate::{
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Command, Digest, Head, Rule,
+    Command, Digest, Head, ErrorCode,
     protocol::{LogEntry, Order, Reply},
     signer::ProgramReport,
 };
@@ -408,15 +408,15 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
 fn unexpected(reply: &Reply) -> SessionEnd {
     match reply {
         // The signer was restarted meanwhile, and needs earlier entries again.
-        Reply::Refused(refusal) if refusal.rule == Rule::SignerLogBehind => {
+        Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
             SessionEnd::Lost(refusal.to_string())
         }
-        Reply::Refused(refusal) if refusal.rule == Rule::SignerClock => SessionEnd::Stuck {
+        Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => SessionEnd::Stuck {
             reason: refusal.to_string(),
             action: "correct the clock that is wrong (docs/operate/problems.md)",
         },
         Reply::Refused(refusal)
-            if matches!(refusal.rule, Rule::SignerVersion | Rule::SignerProtocol) =>
+            if matches!(refusal.rule, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
         {
             SessionEnd::Stuck {
                 reason: refusal.to_string(),
@@ -443,9 +443,9 @@ mod tests {
     fn an_alarm_says_what_a_person_must_do_for_a_signer() {
         let refused = |rule| unexpected(&Reply::Refused(Refusal::new(rule, "reason")));
         for (rule, expected) in [
-            (Rule::SignerVersion, "update the signer"),
-            (Rule::SignerProtocol, "update the signer"),
-            (Rule::SignerClock, "correct the clock"),
+            (ErrorCode::SignerVersion, "update the signer"),
+            (ErrorCode::SignerProtocol, "update the signer"),
+            (ErrorCode::SignerClock, "correct the clock"),
         ] {
             let end = refused(rule);
             let is_expected = matches!(
@@ -453,7 +453,7 @@ mod tests {
             );
             assert!(is_expected, "{rule}: {end:?}");
         }
-        assert!(matches!(refused(Rule::SignerLogBehind), SessionEnd::Lost(_)));
-        assert!(matches!(refused(Rule::SignerLogFork), SessionEnd::OtherLog(_)));
+        assert!(matches!(refused(ErrorCode::SignerLogBehind), SessionEnd::Lost(_)));
+        assert!(matches!(refused(ErrorCode::SignerLogFork), SessionEnd::OtherLog(_)));
     }
 }

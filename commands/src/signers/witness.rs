@@ -8,7 +8,7 @@ use super::{
 use crate::checkpoints::{Answer, Submission, Witness};
 use std::sync::Arc;
 use strongroom_domain::{
-    Rule,
+    ErrorCode,
     protocol::{Order, Reply},
 };
 use strongroom_store::BoxFuture;
@@ -57,8 +57,8 @@ impl SignerWitness {
 }
 
 /// Whether a refusal says that the signer has another log than the one that the server signed.
-pub(super) const fn has_other_log(rule: Rule) -> bool {
-    matches!(rule, Rule::SignerLogFork | Rule::SignerGenesis | Rule::LogUnlawful)
+pub(super) const fn has_other_log(rule: ErrorCode) -> bool {
+    matches!(rule, ErrorCode::SignerLogFork | ErrorCode::SignerGenesis | ErrorCode::LogUnlawful)
 }
 
 impl Witness for SignerWitness {

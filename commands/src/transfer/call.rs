@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_chains::Estimate;
 use strongroom_domain::{
-    AddressPath, Intent, Rule, State, Sums, Timestamp, Txid,
+    AddressPath, Intent, ErrorCode, State, Sums, Timestamp, Txid,
     audit::check_member,
     charter::Role,
     check_allowance,
@@ -63,8 +63,8 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
     let has_attempt = state.transfers.get(&request.intent.transfer)?.attempts().is_some();
     let valid_at = if has_attempt { Timestamp::EPOCH } else { now };
     let refusal = check_member(state, request.intent.transfer, now, valid_at).err()?;
-    let can_wait = matches!(refusal.rule, Rule::ClearanceMissing | Rule::TimeLock)
-        || (refusal.rule == Rule::Frozen && allowance.is_none());
+    let can_wait = matches!(refusal.rule, ErrorCode::ClearanceMissing | ErrorCode::TimeLock)
+        || (refusal.rule == ErrorCode::Frozen && allowance.is_none());
     (!can_wait).then(|| refusal.to_string())
 }
 

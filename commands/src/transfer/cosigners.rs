@@ -31,7 +31,7 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::{
-    Bytes, Command, Network, Refusal, Rule, SignerId, Spends, State, TransferId,
+    Bytes, Command, Network, Refusal, ErrorCode, SignerId, Spends, State, TransferId,
     charter::Role,
     check_frozen,
     key::{ActiveKey, Custody},
@@ -94,7 +94,7 @@ pub enum PsbtError {
     Places(#[from] PlacesError),
 }
 
-fn refuse<T>(rule: Rule, reason: &str) -> Result<T, PsbtError> {
+fn refuse<T>(rule: ErrorCode, reason: &str) -> Result<T, PsbtError> {
     Err(Refusal::new(rule, reason).into())
 }
 
@@ -102,7 +102,7 @@ impl StoredAttempt {
     /// Loads the attempt that is being signed.
     pub fn load(state: &State, id: TransferId) -> Result<Self, PsbtError> {
         let Some(transfer) = state.transfers.get(&id) else {
-            return refuse(Rule::TransferState, "there is no such transfer");
+            return refuse(ErrorCode::TransferState, "there is no such transfer");
         };
         let Transfer::Signing(attempts) = transfer else { return Ok(transfer.not_now()?) };
         let key = lookup::key(state, attempts.current.key)?.active()?.clone();
@@ -115,7 +115,7 @@ impl StoredAttempt {
             }),
             Custody::Shares | Custody::Whole => {
                 let reason = "it pays from no multisig wallet, so only signers sign it";
-                refuse(Rule::TransferState, reason)
+                refuse(ErrorCode::TransferState, reason)
             }
         }
     }
@@ -138,7 +138,7 @@ impl StoredAttempt {
     /// Parses the attempt, and verifies each signature.
     pub fn parse(&self) -> Result<MultisigAttempt, PsbtError> {
         let Ok(chain) = Chain::of(self.network) else {
-            return refuse(Rule::TransferState, "its network has no multisig wallets");
+            return refuse(ErrorCode::TransferState, "its network has no multisig wallets");
         };
         let unsigned = UnsignedTx::parse(chain, self.current.unsigned.as_slice())?;
         let partials = self.partials.iter().map(|(place, signatures)| {

@@ -9,7 +9,7 @@ use strongroom_chains::{
     Context, Estimate, Payer, Payment, PlanError, family, key_address, least_payment,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, Rule, State,
+    Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, ErrorCode, State,
     Timestamp, WalletId, decide, judge,
     policy::{Demand, PolicyRule},
     transfer::{Requested, TransferEvent, TransferRequest},
@@ -180,7 +180,7 @@ async fn estimate_fee(
             let reason = format!(
                 "the node expects the call to fail: {reason}. Check its values and its amount"
             );
-            return Err(Refusal::new(Rule::DestinationRejects, reason));
+            return Err(Refusal::new(ErrorCode::DestinationRejects, reason));
         }
         Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
         Ok(Err(plan_error)) => match refusal(plan_error) {
@@ -218,19 +218,19 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
                 "the node expects the payment to fail: {reason}. Ask the payee to accept it, or change \
                  the destination or the amount"
             );
-            (Rule::DestinationRejects, reason)
+            (ErrorCode::DestinationRejects, reason)
         }
         PlanError::AboveFeeCap(reason) => (
-            Rule::FeeCap,
+            ErrorCode::FeeCap,
             format!(
                 "the network takes more now, so name a higher fee cap if the policy allows one, or wait: {reason}"
             ),
         ),
         PlanError::TooLarge(reason) => {
-            (Rule::AmountInvalid, format!("{reason}: pay in several smaller transfers"))
+            (ErrorCode::AmountInvalid, format!("{reason}: pay in several smaller transfers"))
         }
         PlanError::Impossible(reason) => {
-            (Rule::WalletFunds, format!("the wallet can't pay this now: {reason}"))
+            (ErrorCode::WalletFunds, format!("the wallet can't pay this now: {reason}"))
         }
     };
     Some(Refusal::new(rule, reason))
@@ -278,7 +278,7 @@ pub(super) fn address_at(
 ) -> Result<Address, Refusal> {
     let Context { holding, key, .. } = Context::of(state, wallet)?;
     let address = key_address(key, holding.network, path);
-    address.map_err(|error| Refusal::new(Rule::KeyState, error.to_string()))
+    address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
 }
 
 /// The amount that arrives if the transfer costs its whole fee cap.

@@ -5,7 +5,7 @@ use super::{Transfers, replace::leaves_gap, sign::Signing};
 use crate::worker::{Next, StepError, after};
 use futures::future::join_all;
 use strongroom_domain::{
-    Refusal, Rule, SignerId, TransferId,
+    Refusal, ErrorCode, SignerId, TransferId,
     audit::check_member,
     check_request_frozen, check_trusted,
     protocol::{Order, Reply},
@@ -155,7 +155,7 @@ impl Transfers {
         }
         tracing::info!(%transfer, %signer, ?reply, "a signer did not abstain");
         let has_signed =
-            matches!(&reply, Ok(Reply::Refused(Refusal { rule: Rule::SignerAttemptConsumed, .. })));
+            matches!(&reply, Ok(Reply::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. })));
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());
         Err(if has_signed || !is_trusted { Missing::ForGood } else { Missing::Silent(signer) })
     }

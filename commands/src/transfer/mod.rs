@@ -56,7 +56,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, Network, Refusal, Rule, Stream, TransferId, WalletId,
+    Command, Network, Refusal, ErrorCode, Stream, TransferId, WalletId,
     charter::Role,
     check_request_frozen,
     clearance::{About, Clearance},
@@ -319,7 +319,7 @@ impl Transfers {
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
         match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
-            Err(CommandError::Refused(refusal)) if refusal.rule == Rule::ObserversMissing => {
+            Err(CommandError::Refused(refusal)) if refusal.rule == ErrorCode::ObserversMissing => {
                 Ok(Next::Wait(wait_for_observers(refusal)))
             }
             Err(error) => Err(error.into()),

@@ -11,7 +11,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Actor, Command, KeyId, Refusal, Rule, SignerId, TransferId,
+    Actor, Command, KeyId, Refusal, ErrorCode, SignerId, TransferId,
     charter::Role,
     key::Quarantined,
     protocol::Reply,
@@ -60,14 +60,14 @@ pub fn signer_failure(signer: SignerId, reply: Reply) -> SignerFailure {
 }
 
 /// The refusal concerns the log, its charter or its checkpoints, and not this transfer.
-const fn is_about_the_log(rule: Rule) -> bool {
+const fn is_about_the_log(rule: ErrorCode) -> bool {
     matches!(
         rule,
-        Rule::LogUnlawful
-            | Rule::SignerLogFork
-            | Rule::SignerVersion
-            | Rule::SignerGenesis
-            | Rule::SignerCheckpoint
+        ErrorCode::LogUnlawful
+            | ErrorCode::SignerLogFork
+            | ErrorCode::SignerVersion
+            | ErrorCode::SignerGenesis
+            | ErrorCode::SignerCheckpoint
     )
 }
 

@@ -8,7 +8,7 @@ mod event;
 pub use event::*;
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, Refusal, Rule,
+    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, Refusal, ErrorCode,
     Timestamp, TransferId, WalletId, freeze::check_reason,
 };
 use serde::{Deserialize, Serialize};
@@ -135,7 +135,7 @@ pub struct Charge {
 }
 
 fn overflow() -> Refusal {
-    Refusal::new(Rule::AmountInvalid, "the sum is more than the ledger can hold (2^128 base units)")
+    Refusal::new(ErrorCode::AmountInvalid, "the sum is more than the ledger can hold (2^128 base units)")
 }
 
 /// What several accounts have together.
@@ -173,7 +173,7 @@ impl Account {
 
     /// Refuses if there is no such account.
     pub fn claim(&self) -> Result<&Claim, Refusal> {
-        self.0.as_ref().ok_or_else(|| Refusal::new(Rule::AccountState, "there is no such account"))
+        self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::AccountState, "there is no such account"))
     }
 }
 
@@ -219,12 +219,12 @@ impl Claim {
                 "a reorganisation took back {} that was already spent: cover that first",
                 self.shortfall
             );
-            return Rule::AccountShortfall.refuse(reason);
+            return ErrorCode::AccountShortfall.refuse(reason);
         }
         if amount > self.available() {
             let reason =
                 format!("{spending}, but only {} of {} is available", self.available(), self.asset);
-            return Rule::AccountOverdraw.refuse(reason);
+            return ErrorCode::AccountOverdraw.refuse(reason);
         }
         Ok(())
     }
@@ -258,10 +258,10 @@ impl Claim {
         if asset != self.asset {
             let reason =
                 format!("the account is in {}, but the transfer is in {asset}", self.asset);
-            return Rule::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reason);
         }
         if self.holds.contains_key(&transfer) {
-            return Rule::HoldState.refuse("this transfer already has a hold");
+            return ErrorCode::HoldState.refuse("this transfer already has a hold");
         }
         self.check_available(amount, &format!("amount and fee cap are {amount} together"))?;
         Ok(vec![HoldPlaced { transfer, amount }.into()])
@@ -276,7 +276,7 @@ impl Claim {
         let Some(more) = amount.checked_sub(hold).filter(|more| !more.is_zero()) else {
             let reason =
                 format!("the hold is {hold} already: it can only be raised, not set to {amount}");
-            return Rule::HoldState.refuse(reason);
+            return ErrorCode::HoldState.refuse(reason);
         };
         self.check_available(more, &format!("the hold would grow by {more}"))?;
         Ok(vec![HoldRaised { transfer, amount }.into()])
@@ -290,7 +290,7 @@ impl Claim {
         if taken > hold {
             let reason =
                 format!("the transfer took {taken}, which is more than its hold of {hold}");
-            return Rule::HoldState.refuse(reason);
+            return ErrorCode::HoldState.refuse(reason);
         }
         let client = LedgerAccount::Client(account);
         let custody = LedgerAccount::Custody(wallet);
@@ -320,7 +320,7 @@ impl Claim {
         self.holds
             .get(&transfer)
             .copied()
-            .ok_or_else(|| Refusal::new(Rule::HoldState, "this transfer has no hold"))
+            .ok_or_else(|| Refusal::new(ErrorCode::HoldState, "this transfer has no hold"))
     }
 
     /// Returns `None` if the event doesn't fit this claim, which means that the log is damaged.
@@ -398,7 +398,7 @@ impl Aggregate for Account {
                 Ok(vec![Opened { client, asset }.into()])
             }
             Command::Open { .. } => {
-                Rule::IdTaken.refuse("there is an account with this id already")
+                ErrorCode::IdTaken.refuse("there is an account with this id already")
             }
             Command::Restrict(restricted) => {
                 self.claim()?;

@@ -74,14 +74,14 @@ fn reverse(units: u128) -> Command {
 fn an_account_opens_once() {
     let open = || Command::Open { client: ClientId(Uuid::from_u128(4)), asset: LTC };
     given::<Account>([]).when(open()).then([opened()]);
-    given::<Account>([opened()]).when(open()).then_refused(Rule::IdTaken);
+    given::<Account>([opened()]).when(open()).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
 fn nothing_happens_to_an_account_that_does_not_exist() {
     let void = Command::VoidHold { transfer: transfer(1) };
     for command in [credit(1), reverse(1), place(1, 1), post(1, 1, 0), void] {
-        given::<Account>([]).when(command).then_refused(Rule::AccountState);
+        given::<Account>([]).when(command).then_refused(ErrorCode::AccountState);
     }
 }
 
@@ -89,22 +89,22 @@ fn nothing_happens_to_an_account_that_does_not_exist() {
 fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     let history = [opened(), deposited(100)];
     given::<Account>(history.clone()).when(place(1, 100)).then([held(1, 100)]);
-    given::<Account>(history.clone()).when(place(1, 101)).then_refused(Rule::AccountOverdraw);
+    given::<Account>(history.clone()).when(place(1, 101)).then_refused(ErrorCode::AccountOverdraw);
     let asset = Network::BITCOIN.native_asset();
     let other = Command::PlaceHold { transfer: transfer(1), asset, amount: Amount::new(1) };
-    given::<Account>(history).when(other).then_refused(Rule::AccountState);
+    given::<Account>(history).when(other).then_refused(ErrorCode::AccountState);
     let history = [opened(), deposited(100), held(1, 60)];
-    given::<Account>(history.clone()).when(place(2, 41)).then_refused(Rule::AccountOverdraw);
-    given::<Account>(history).when(place(1, 1)).then_refused(Rule::HoldState);
+    given::<Account>(history.clone()).when(place(2, 41)).then_refused(ErrorCode::AccountOverdraw);
+    given::<Account>(history).when(place(1, 1)).then_refused(ErrorCode::HoldState);
 }
 
 /// It frees the rest.
 #[test]
 fn a_posted_hold_takes_no_more_than_it_set_aside() {
     let history = [opened(), deposited(100), held(1, 60)];
-    given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(Rule::HoldState);
-    given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(Rule::HoldState);
-    given::<Account>(history.clone()).when(post(1, u128::MAX, 1)).then_refused(Rule::AmountInvalid);
+    given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(ErrorCode::HoldState);
+    given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(ErrorCode::HoldState);
+    given::<Account>(history.clone()).when(post(1, u128::MAX, 1)).then_refused(ErrorCode::AmountInvalid);
     let entries = journal(&[
         (CLIENT, CUSTODY, 50, Purpose::Payment),
         (CLIENT, CUSTODY, 4, Purpose::NetworkFee),
@@ -172,8 +172,8 @@ fn a_hold_is_settled_once() {
     let void = || Command::VoidHold { transfer: transfer(1) };
     given::<Account>(history.clone()).when(void()).then([voided()]);
     let settled = [opened(), deposited(100), held(1, 60), voided()];
-    given::<Account>(settled.clone()).when(void()).then_refused(Rule::HoldState);
-    given::<Account>(settled.clone()).when(post(1, 1, 0)).then_refused(Rule::HoldState);
+    given::<Account>(settled.clone()).when(void()).then_refused(ErrorCode::HoldState);
+    given::<Account>(settled.clone()).when(post(1, 1, 0)).then_refused(ErrorCode::HoldState);
     given::<Account>(settled).cannot_be_followed_by(voided());
     given::<Account>(history).cannot_be_followed_by(held(1, 5));
 }
@@ -191,7 +191,7 @@ fn a_reversal_beyond_what_is_available_leaves_a_shortfall() {
 fn a_shortfall_stops_holds_until_a_deposit_covers_it() {
     let short = posted(&[(SHORTFALL, CUSTODY, 60, Purpose::Reversal)]);
     let history = [opened(), deposited(100), short];
-    given::<Account>(history.clone()).when(place(1, 1)).then_refused(Rule::AccountShortfall);
+    given::<Account>(history.clone()).when(place(1, 1)).then_refused(ErrorCode::AccountShortfall);
     let after = given::<Account>(history).when(credit(70)).then([posted(&[
         (CUSTODY, SHORTFALL, 60, Purpose::ShortfallCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),
@@ -204,15 +204,15 @@ fn an_overdraft_also_stops_a_hold_from_growing() {
     let short = posted(&[(SHORTFALL, CUSTODY, 60, Purpose::Reversal)]);
     given::<Account>([opened(), deposited(100), held(1, 10), short])
         .when(Command::RaiseHold { transfer: transfer(1), amount: Amount::new(11) })
-        .then_refused(Rule::AccountShortfall);
+        .then_refused(ErrorCode::AccountShortfall);
 }
 
 #[test]
 fn an_overflow_is_refused() {
     let full = [opened(), deposited(u128::MAX)];
-    given::<Account>(full).when(credit(1)).then_refused(Rule::AmountInvalid);
+    given::<Account>(full).when(credit(1)).then_refused(ErrorCode::AmountInvalid);
     let short = posted(&[(SHORTFALL, CUSTODY, u128::MAX, Purpose::Reversal)]);
-    given::<Account>([opened(), short]).when(reverse(1)).then_refused(Rule::AmountInvalid);
+    given::<Account>([opened(), short]).when(reverse(1)).then_refused(ErrorCode::AmountInvalid);
 }
 
 #[test]

@@ -7,7 +7,7 @@ mod web_authn;
 #[cfg(test)]
 mod tests;
 
-use crate::{Bytes, Refusal, Rule, statement};
+use crate::{Bytes, Refusal, ErrorCode, statement};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
@@ -82,11 +82,11 @@ impl ApprovalKey {
     pub fn check(&self) -> Result<(), Refusal> {
         match self {
             Self::Ed25519 { key } if !statement::is_public_key(key) => {
-                Rule::ApprovalKeyInvalid.refuse(format!("{key} is not an Ed25519 public key"))
+                ErrorCode::ApprovalKeyInvalid.refuse(format!("{key} is not an Ed25519 public key"))
             }
             Self::P256 { key } | Self::WebAuthn { key, .. } if p256_key(key).is_none() => {
                 let reason = format!("{key} is not a compressed P-256 public key of 33 bytes");
-                Rule::ApprovalKeyInvalid.refuse(reason)
+                ErrorCode::ApprovalKeyInvalid.refuse(reason)
             }
             Self::WebAuthn { credential, rp_id, origin, .. } => {
                 web_authn::check_names(credential, rp_id, origin)

@@ -2,7 +2,7 @@
 //! only an *assertion*: data from the authenticator, and data from the browser with the statement's
 //! hash as its challenge. Sign counters aren't compared, because synced passkeys have none.
 
-use crate::{Bytes, Digest, Refusal, Rule};
+use crate::{Bytes, Digest, Refusal, ErrorCode};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::Deserialize;
@@ -91,7 +91,7 @@ fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
 
 /// Checks that the names are well-formed, and that the origin belongs to the relying party.
 pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Result<(), Refusal> {
-    let refuse = |reason: String| Rule::ApprovalKeyInvalid.refuse(reason);
+    let refuse = |reason: String| ErrorCode::ApprovalKeyInvalid.refuse(reason);
     if !(1..=MAX_CREDENTIAL_BYTES).contains(&credential.as_slice().len()) {
         return refuse(format!("a credential id has 1 to {MAX_CREDENTIAL_BYTES} bytes"));
     }

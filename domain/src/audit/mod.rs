@@ -7,7 +7,7 @@ mod standing;
 pub use standing::{Authorised, AuthorisedMember, check_member};
 
 use crate::{
-    Command, Corrupt, Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, State, Stream,
+    Command, Corrupt, Event, Head, Position, Recorded, RecordedEvent, Refusal, ErrorCode, State, Stream,
     Timestamp, TransferId, decide, usage::Late,
 };
 use serde::{Deserialize, Serialize};
@@ -50,10 +50,10 @@ pub fn decide_entry(
     // Time locks are counted from the dates of entries.
     if time < state.time {
         let reason = format!("the entry is dated before the last one, which is of {}", state.time);
-        return Rule::SignerClock.refuse(reason);
+        return ErrorCode::SignerClock.refuse(reason);
     }
     if (state.head.position == Position::START) != matches!(command, Command::Found(_)) {
-        return Rule::CharterState.refuse("a log begins with its charter, and has only one");
+        return ErrorCode::CharterState.refuse("a log begins with its charter, and has only one");
     }
     let events = decide(state, command.clone(), time)?;
     if !events.is_empty() {
@@ -89,7 +89,7 @@ impl Audited {
             .map_err(unlawful)?;
         if events.is_empty() || events != recorded.events {
             let reason = "other events follow from this command";
-            return Err(unlawful(Refusal::new(Rule::LogUnlawful, reason)));
+            return Err(unlawful(Refusal::new(ErrorCode::LogUnlawful, reason)));
         }
         let evolved = self.state.evolve_each(recorded, after_each);
         evolved.map_err(|error| Violation::Corrupt { position, error })

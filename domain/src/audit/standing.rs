@@ -4,7 +4,7 @@
 //! state. `chains` checks the transaction itself.
 
 use crate::{
-    Amount, Asset, Intent, ProposalId, Refusal, Rule, State, Timestamp, Tokens, TransferId,
+    Amount, Asset, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, Tokens, TransferId,
     WalletId, decision,
     key::ActiveKey,
     policy::Quorums,
@@ -102,8 +102,8 @@ fn check_attempt<'log>(
     attempt: &AttemptAuthorised,
 ) -> Result<(&'log Holding, &'log ActiveKey), Refusal> {
     decision::check_attempt(state, intent, attempt).map_err(|refusal| {
-        if refusal.rule == Rule::KeyState {
-            Refusal::new(Rule::SignerKey, refusal.reason)
+        if refusal.rule == ErrorCode::KeyState {
+            Refusal::new(ErrorCode::SignerKey, refusal.reason)
         } else {
             refusal
         }
@@ -124,12 +124,12 @@ pub(super) fn authorised(
     // Once a signature is in the log, nobody needs another one.
     let Transfer::Signing(attempts) = transfer else { return transfer.not_now() };
     if attempts.current.attempt != attempt {
-        return Rule::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
+        return ErrorCode::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
     }
     let intent = &request.intent;
     let (holding, key) = check_attempt(state, intent, &attempts.current)?;
     if !holding.funds.is_reserved(id) {
-        return Rule::WalletReserved.refuse("nothing is set aside for this transfer");
+        return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     decision::check_request_frozen(state, request, attempts.returns)?;
     decision::check_released(request, request.delay_s, now)?;
@@ -143,7 +143,7 @@ pub(super) fn authorised(
         // No more signatures for the payment, even if the server goes on asking for them.
         Some(ReturnPurpose::Child { .. }) | None if attempts.is_abandoned() => {
             let reason = "its quorum abandoned it, so only a cancellation can be signed";
-            return Rule::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reason);
         }
         // Nobody approves internal moves one by one. A quorum has limited what all of them may
         // cost.
@@ -210,7 +210,7 @@ fn check_granted_call(
 ) -> Result<AuthorisedMember<'_>, Refusal> {
     // After the rule `transfer-state` the server would ask again for ever, and block the wallet's nonces.
     if state.transfer(call).request().is_none() {
-        return Rule::SignerQuorum.refuse("its call has ended");
+        return ErrorCode::SignerQuorum.refuse("its call has ended");
     }
     check_member(state, call, now, valid_at)
 }
@@ -237,11 +237,11 @@ fn find_approval(
 ) -> Result<&Answers, Refusal> {
     let proposal = proposal.and_then(|id| state.proposals.get(&id));
     let Some(Proposal::QuorumReached(answers)) = proposal else {
-        return Rule::SignerQuorum.refuse("no quorum has approved it");
+        return ErrorCode::SignerQuorum.refuse("no quorum has approved it");
     };
     if valid_at >= answers.opened.approval_ends_at() {
         let reason = format!("its approval expired at {}", answers.opened.approval_ends_at());
-        return Rule::SignerExpired.refuse(reason);
+        return ErrorCode::SignerExpired.refuse(reason);
     }
     check_quorums(state, answers, &answers.opened.quorums)?;
     Ok(answers)
@@ -257,14 +257,14 @@ fn check_approval(
 ) -> Result<u64, Refusal> {
     let answers = find_approval(state, request.proposal, valid_at)?;
     let Subject::Transfer(ProposedTransfer { intent, .. }) = &answers.opened.subject else {
-        return Rule::SignerQuorum.refuse("the quorum approved something else");
+        return ErrorCode::SignerQuorum.refuse("the quorum approved something else");
     };
     if *intent != request.approved() {
-        return Rule::SignerQuorum.refuse("the quorum approved another transfer");
+        return ErrorCode::SignerQuorum.refuse("the quorum approved another transfer");
     }
     if Some(answers.opened.maker) != request.maker {
         let reason = "the quorum was asked by somebody else than the maker of the transfer";
-        return Rule::SignerQuorum.refuse(reason);
+        return ErrorCode::SignerQuorum.refuse(reason);
     }
     decision::check_cleared(state, request, now)?;
     let (quorums, delay_s) = current_demand(state, request, now)?;
@@ -281,7 +281,7 @@ fn current_demand(
 ) -> Result<(Quorums, u64), Refusal> {
     let refused = |refusal: Refusal| {
         let reason = format!("{}: {}", refusal.rule, refusal.reason);
-        Refusal::new(Rule::SignerPolicy, reason)
+        Refusal::new(ErrorCode::SignerPolicy, reason)
     };
     let decided = decision::judge_again(state, &request.intent, request)?;
     let quorums = decided.allowed().map_err(refused)?;
@@ -296,7 +296,7 @@ fn receiver<'log>(
     attempts: &Attempts,
 ) -> Result<Option<(&'log Holding, &'log ActiveKey)>, Refusal> {
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
-    let unknown = || Refusal::new(Rule::InternalMove, "the receiving wallet is not in the log");
+    let unknown = || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
     let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
     let key = state.keys.get(&holding.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {
@@ -328,11 +328,11 @@ pub(super) fn demand_by_own_clock(
     let quorums = decided.allowed().map_err(|Refusal { rule, reason }| {
         let reason =
             format!("the log's dates allow it, this signer's clock doesn't: {rule}: {reason}");
-        Refusal::new(Rule::SignerClock, reason)
+        Refusal::new(ErrorCode::SignerClock, reason)
     })?;
     match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::answers) {
         Some(answers) => check_quorums(state, answers, quorums).map(|()| decided.delay_s),
-        None => Rule::SignerQuorum.refuse("no quorum has approved it"),
+        None => ErrorCode::SignerQuorum.refuse("no quorum has approved it"),
     }
 }
 
@@ -346,7 +346,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     if request.held()?.iter().all(is_held) {
         Ok(())
     } else {
-        Rule::HoldState.refuse("the account hasn't set aside the amount and the fee cap")
+        ErrorCode::HoldState.refuse("the account hasn't set aside the amount and the fee cap")
     }
 }
 
@@ -364,7 +364,7 @@ fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<
     if !quorums.satisfied_by(&counted) {
         let valid = quorums.people().intersection(&counted).count();
         let reason = format!("{valid} approvals count, and {} are needed", quorums.approvals());
-        return Rule::SignerQuorum.refuse(reason);
+        return ErrorCode::SignerQuorum.refuse(reason);
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 
 use super::Call;
 use crate::{
-    Address, Amount, Intent, Refusal, Rule, Spends, State, TextError, Tokens, TransferId, WalletId,
+    Address, Amount, Intent, Refusal, ErrorCode, Spends, State, TextError, Tokens, TransferId, WalletId,
     transfer::{MoveRequested, Transfer},
 };
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,7 @@ impl Call {
     pub(crate) fn approve(spender: &Address, amount: Amount) -> Result<Self, Refusal> {
         let function = format!("approve(address {spender}, uint256 {amount})")
             .parse()
-            .map_err(|TextError(reason)| Refusal::new(Rule::CallInvalid, reason))?;
+            .map_err(|TextError(reason)| Refusal::new(ErrorCode::CallInvalid, reason))?;
         Ok(Self { function, values: BTreeMap::new() })
     }
 }

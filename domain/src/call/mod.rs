@@ -8,7 +8,7 @@ mod function;
 pub use allowance::Allowance;
 pub use function::{Argument, Function, ValueSlot, ValueType};
 
-use crate::{Amount, Asset, Intent, Network, Refusal, Rule, Tokens, statement::Phrase};
+use crate::{Amount, Asset, Intent, Network, Refusal, ErrorCode, Tokens, statement::Phrase};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -83,10 +83,10 @@ impl Function {
         // The refusals list no functions, because not every caller may read the policy.
         match candidates.as_slice() {
             [function] => Ok(function),
-            [] => Rule::DestinationAllowlist.refuse(format!(
+            [] => ErrorCode::DestinationAllowlist.refuse(format!(
                 "the destination has no such function for {asset}: a quorum must add it first"
             )),
-            _ => Rule::CallInvalid
+            _ => ErrorCode::CallInvalid
                 .refuse("several functions have this name, so write the whole text of one"),
         }
     }
@@ -165,7 +165,7 @@ impl Function {
 }
 
 fn refuse(reason: impl Into<String>) -> Result<(), Refusal> {
-    Rule::CallInvalid.refuse(reason)
+    ErrorCode::CallInvalid.refuse(reason)
 }
 
 impl Call {

@@ -3,7 +3,7 @@
 //! could approve something. `governance.rs` says who must approve changes.
 
 use super::{CharterInForce, Governance, Machine, Person, Role, Witnessing};
-use crate::{Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label};
+use crate::{Bytes, Digest, PersonId, Refusal, ErrorCode, approval_key::ApprovalKey, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,7 @@ impl CharterInForce {
     /// Applies a change, and refuses one that would change nothing. The caller checks the result
     /// with [`Self::check`].
     pub(super) fn change(&mut self, change: &PeopleChange) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::PeopleChange, reason));
+        let refuse = |reason: String| Err(Refusal::new(ErrorCode::PeopleChange, reason));
         match change {
             PeopleChange::Enrol(person) => {
                 if self.knows(person.id) {
@@ -189,7 +189,7 @@ impl CharterInForce {
     }
 
     fn change_programs(&mut self, programs: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(Rule::PeopleChange, reason));
+        let refuse = |reason: &str| Err(Refusal::new(ErrorCode::PeopleChange, reason));
         if self.programs == *programs {
             return refuse("these programs are already admitted");
         }
@@ -202,7 +202,7 @@ impl CharterInForce {
     }
 
     fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
-        let refusal = |reason: &str| Refusal::new(Rule::PeopleChange, reason);
+        let refusal = |reason: &str| Refusal::new(ErrorCode::PeopleChange, reason);
         // A thief who has one of the keys has the other one, too.
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
             return Err(refusal("one of these keys is already in force: both must be new"));
@@ -221,6 +221,6 @@ impl CharterInForce {
     fn person(&mut self, id: PersonId) -> Result<&mut Person, Refusal> {
         self.people
             .get_mut(&id)
-            .ok_or_else(|| Refusal::new(Rule::PeopleChange, format!("nobody is enrolled as {id}")))
+            .ok_or_else(|| Refusal::new(ErrorCode::PeopleChange, format!("nobody is enrolled as {id}")))
     }
 }

@@ -5,7 +5,7 @@
 //! place until release 1.0; after that, release N.0 introduces edition N. See `docs/develop/editions.md`.
 
 use super::{CharterEvent, CharterInForce, PeopleChange};
-use crate::{Event, Refusal, Rule, Stream};
+use crate::{Event, Refusal, ErrorCode, Stream};
 
 /// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
 pub const NEWEST_EDITION: u32 = 1;
@@ -19,7 +19,7 @@ pub struct UnknownEdition(pub u32);
 
 impl From<UnknownEdition> for Refusal {
     fn from(error: UnknownEdition) -> Self {
-        Self::new(Rule::Edition, error.to_string())
+        Self::new(ErrorCode::Edition, error.to_string())
     }
 }
 
@@ -49,7 +49,7 @@ impl CharterInForce {
     pub(super) fn change_edition(&mut self, edition: u32) -> Result<(), Refusal> {
         if edition <= self.edition {
             let reason = format!("the log has edition {}, so name a later one", self.edition);
-            return Err(Refusal::new(Rule::Edition, reason));
+            return Err(Refusal::new(ErrorCode::Edition, reason));
         }
         self.edition = edition;
         Ok(())

@@ -4,7 +4,7 @@
 
 use super::{CharterInForce, Enrolment, Founded, Governance, Person, Role, Witnessing, invalid};
 use crate::{
-    Bytes, LogId, PersonId, Refusal, Rule, Timestamp,
+    Bytes, LogId, PersonId, Refusal, ErrorCode, Timestamp,
     approval_key::Evidence,
     policy::{AllowlistDates, Label, Policy},
     statement,
@@ -87,7 +87,7 @@ impl Founded {
             });
             if !signed {
                 let reason = format!("{} has not signed the founding statement", person.id);
-                return Rule::CharterSignature.refuse(reason);
+                return ErrorCode::CharterSignature.refuse(reason);
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! what it writes to the log.
 
 use super::{CharterInForce, Role, invalid};
-use crate::{Bytes, PersonId, Refusal, Rule, Timestamp, policy::Label, statement};
+use crate::{Bytes, PersonId, Refusal, ErrorCode, Timestamp, policy::Label, statement};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -51,12 +51,12 @@ impl CharterInForce {
     pub(crate) fn check_compliance(&self, signed: &Signed, text: &str) -> Result<(), Refusal> {
         let Some(machine) = self.compliance_server(signed.machine) else {
             let reason = format!("{} is no machine with the role compliance", signed.machine);
-            return Rule::RoleMissing.refuse(reason);
+            return ErrorCode::RoleMissing.refuse(reason);
         };
         if statement::verify(&machine.key, text, &signed.signature) {
             return Ok(());
         }
-        Rule::ClearanceInvalid.refuse("the compliance server did not sign this")
+        ErrorCode::ClearanceInvalid.refuse("the compliance server did not sign this")
     }
 }
 
@@ -79,7 +79,7 @@ impl Machine {
             let reason = format!(
                 "machine {id}: an observer can't ask for payments, so it isn't an initiator"
             );
-            return Rule::RoleSeparation.refuse(reason);
+            return ErrorCode::RoleSeparation.refuse(reason);
         }
         if !statement::is_public_key(&self.key) {
             return invalid(format!("machine {id}: {} is not an Ed25519 public key", self.key));

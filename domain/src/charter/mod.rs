@@ -30,7 +30,7 @@ pub use witnessing::{
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, Head, LogId, PersonId, Refusal, Rule, SignerId, Timestamp,
+    Aggregate, Bytes, Corrupt, Digest, Head, LogId, PersonId, Refusal, ErrorCode, SignerId, Timestamp,
     policy::{AllowlistDates, Destination, Label, Policy},
 };
 use serde::{Deserialize, Serialize};
@@ -95,7 +95,7 @@ impl Charter {
     pub fn in_force(&self) -> Result<&CharterInForce, Refusal> {
         self.0
             .as_ref()
-            .ok_or_else(|| Refusal::new(Rule::CharterState, "this log has no charter yet"))
+            .ok_or_else(|| Refusal::new(ErrorCode::CharterState, "this log has no charter yet"))
     }
 }
 
@@ -104,7 +104,7 @@ impl CharterInForce {
     pub fn require_role(&self, person: PersonId, role: Role) -> Result<&Person, Refusal> {
         self.people.get(&person).filter(|person| person.roles.contains(&role)).ok_or_else(|| {
             Refusal::new(
-                Rule::RoleMissing,
+                ErrorCode::RoleMissing,
                 format!("person {person} does not have the role {}", role.name()),
             )
         })
@@ -133,7 +133,7 @@ impl CharterInForce {
         if Some(policy.version) != self.policy.version.checked_add(1) {
             let next = self.policy.version.saturating_add(1);
             let reason = format!("the next policy has version {next}, not {}", policy.version);
-            return Rule::PolicyInvalid.refuse(reason);
+            return ErrorCode::PolicyInvalid.refuse(reason);
         }
         policy.check_keeps_tokens(&self.policy)?;
         let next = Self { policy: policy.clone(), ..self.clone() };
@@ -143,7 +143,7 @@ impl CharterInForce {
 
     fn check_tighter(&self, policy: &Policy) -> Result<(), Refusal> {
         self.check_next_policy(policy)?;
-        let looser = |refusal: Refusal| Refusal::new(Rule::PolicyTightens, refusal.reason);
+        let looser = |refusal: Refusal| Refusal::new(ErrorCode::PolicyTightens, refusal.reason);
         policy.tightens(&self.policy).map_err(looser)
     }
 
@@ -175,7 +175,7 @@ impl CharterInForce {
 }
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::CharterInvalid.refuse(reason)
+    ErrorCode::CharterInvalid.refuse(reason)
 }
 
 fn origin(log: LogId, resumptions: u32) -> String {
@@ -222,9 +222,9 @@ impl Aggregate for Charter {
                 Ok(vec![certificate.into()])
             }
             (Some(_), Command::Found(_)) => {
-                Rule::CharterState.refuse("this log already has a charter")
+                ErrorCode::CharterState.refuse("this log already has a charter")
             }
-            (None, _) => Rule::CharterState.refuse("this log has no charter yet"),
+            (None, _) => ErrorCode::CharterState.refuse("this log has no charter yet"),
         }
     }
 

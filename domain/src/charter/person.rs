@@ -4,7 +4,7 @@
 
 use super::invalid;
 use crate::{
-    Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label,
+    Bytes, Digest, PersonId, Refusal, ErrorCode, approval_key::ApprovalKey, policy::Label,
     text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -57,7 +57,7 @@ impl Person {
                 "{id}: an administrator runs the system and has no say over funds: no role but \
                  viewer and auditor goes with it"
             );
-            return Rule::RoleSeparation.refuse(reason);
+            return ErrorCode::RoleSeparation.refuse(reason);
         }
         if !groups.is_empty() && !roles.contains(&Role::Approver) {
             return invalid(format!("{id}: only approvers are in groups"));

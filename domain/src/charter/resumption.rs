@@ -4,7 +4,7 @@
 //! confused.
 
 use super::{CharterInForce, LogResumed, Role};
-use crate::{Bytes, Head, LogId, PersonId, Refusal, Rule, approval_key::Evidence, statement};
+use crate::{Bytes, Head, LogId, PersonId, Refusal, ErrorCode, approval_key::Evidence, statement};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ impl LogResumed {
     /// Checks that the charter lets the log continue from `head`.
     pub fn check(&self, charter: &CharterInForce, head: Head) -> Result<(), Refusal> {
         let Resumption { log, number, abandoned, from } = &self.resumption;
-        let refuse = |reason: String| Rule::LogResumption.refuse(reason);
+        let refuse = |reason: String| ErrorCode::LogResumption.refuse(reason);
         if *log != charter.log {
             return refuse(format!("the certificate is for log {log}, this is {}", charter.log));
         }
@@ -69,25 +69,25 @@ impl LogResumed {
             if !quorums.people().contains(&signature.person) || !agreed.insert(signature.person) {
                 let reason =
                     format!("{} signed twice, or is not in the quorum's group", signature.person);
-                return Rule::ApproverNotInGroup.refuse(reason);
+                return ErrorCode::ApproverNotInGroup.refuse(reason);
             }
             let Some(key) = person.approval_key(&signature.key) else {
                 let reason =
                     format!("{} is not an approval key of {}", signature.key, signature.person);
-                return Rule::ApprovalKeyUnknown.refuse(reason);
+                return ErrorCode::ApprovalKeyUnknown.refuse(reason);
             };
             let text = statement::resumption(&self.resumption, signature.person);
             let evidence = Evidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
                 let reason = format!("{} did not sign this resumption", signature.person);
-                return Rule::ApprovalSignature.refuse(reason);
+                return ErrorCode::ApprovalSignature.refuse(reason);
             }
         }
         if !quorums.satisfied_by(&agreed) {
             let signed = agreed.len();
             let needed = quorums.approvals();
             let reason = format!("{signed} of the quorum signed, but {needed} must");
-            return Rule::LogResumption.refuse(reason);
+            return ErrorCode::LogResumption.refuse(reason);
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::{CharterInForce, PeopleChange, Person, Role, governance, invalid};
 use crate::{
-    Bytes, PersonId, Refusal, Rule,
+    Bytes, PersonId, Refusal, ErrorCode,
     approval_key::ApprovalKey,
     policy::{Groups, PolicyRule, Quorums, Requirement},
     proposal::Subject,
@@ -60,7 +60,7 @@ impl CharterInForce {
         }
         let names: Vec<_> = roles.iter().map(|role| role.name()).collect();
         let reason = format!("{id} does not have the role {}", names.join(" or "));
-        Rule::RoleMissing.refuse(reason)
+        ErrorCode::RoleMissing.refuse(reason)
     }
 
     /// Refuses unless the person or machine may ask a quorum about `subject`.
@@ -126,7 +126,7 @@ impl CharterInForce {
              observers before a policy demands them",
             rule.id
         );
-        Rule::QuorumUnmeetable.refuse(reason)
+        ErrorCode::QuorumUnmeetable.refuse(reason)
     }
 
     /// Refuses a rule whose approvals programs alone could give, unless a limit over time says how
@@ -145,7 +145,7 @@ impl CharterInForce {
              together",
             rule.id
         );
-        Rule::PolicyInvalid.refuse(reason)
+        ErrorCode::PolicyInvalid.refuse(reason)
     }
 
     fn check_keys(&self) -> Result<(), Refusal> {
@@ -157,7 +157,7 @@ impl CharterInForce {
         // One key for two people would let one of them count twice.
         match people.map(ApprovalKey::public).chain(machines).find(|key| !seen.insert(key)) {
             Some(key) => {
-                Rule::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
+                ErrorCode::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
             }
             None => Ok(()),
         }
@@ -167,7 +167,7 @@ impl CharterInForce {
         let governance = &self.governance;
         let is_administrator = |person: &Person| person.roles.contains(&Role::Administrator);
         if !self.people.values().any(is_administrator) {
-            return Rule::LastAdministrator.refuse("nobody would be an administrator");
+            return ErrorCode::LastAdministrator.refuse("nobody would be an administrator");
         }
         if governance.policy_delay_s > governance::MAX_DELAY_S {
             return invalid("a new policy can wait for 30 days at most");
@@ -188,7 +188,7 @@ impl CharterInForce {
                 "a new policy would need {approvals} approvals, but payments need up to {strictest}: a \
                  new policy must need at least as many"
             );
-            return Rule::GovernanceTooWeak.refuse(reason);
+            return ErrorCode::GovernanceTooWeak.refuse(reason);
         }
         Ok(())
     }
@@ -209,14 +209,14 @@ impl CharterInForce {
             part.approvals == 0 || !(2..=10).contains(&people)
         }) {
             let people = part.group.len();
-            return Rule::QuorumUnmeetable.refuse(format!(
+            return ErrorCode::QuorumUnmeetable.refuse(format!(
                 "{what}: {} of {people} people; a group has 2 to 10 approvers with a key",
                 part.approvals
             ));
         }
         if !may_be_alone {
             quorums.check().map_err(|refusal| {
-                Refusal::new(Rule::QuorumUnmeetable, format!("{what}: {}", refusal.reason))
+                Refusal::new(ErrorCode::QuorumUnmeetable, format!("{what}: {}", refusal.reason))
             })?;
         }
         let can_be_maker =
@@ -224,7 +224,7 @@ impl CharterInForce {
         for maker in quorums.people().into_iter().filter(can_be_maker) {
             if !quorums.still_possible_without(&[maker].into()) {
                 let reason = format!("{what}: if {maker} asks, too few others can approve");
-                return Rule::QuorumUnmeetable.refuse(reason);
+                return ErrorCode::QuorumUnmeetable.refuse(reason);
             }
         }
         Ok(())

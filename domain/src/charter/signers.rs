@@ -2,7 +2,7 @@
 //! checks that a retired signer holds no key.
 
 use super::{CharterInForce, invalid};
-use crate::{Bytes, Refusal, Rule, SignerId, policy::Label, signer::Running};
+use crate::{Bytes, Refusal, ErrorCode, SignerId, policy::Label, signer::Running};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -144,13 +144,13 @@ impl CharterInForce {
             SignerChange::Enrol(enrolment) => {
                 if self.signers.contains_key(&enrolment.id) {
                     let reason = format!("signer {} is enrolled already", enrolment.id);
-                    return Rule::SignerState.refuse(reason);
+                    return ErrorCode::SignerState.refuse(reason);
                 }
                 self.signers.insert(enrolment.id, enrolment.clone());
             }
             SignerChange::Retire { signer } => {
                 if self.signers.remove(signer).is_none() {
-                    return Rule::SignerState.refuse(format!("no signer is enrolled as {signer}"));
+                    return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {signer}"));
                 }
             }
         }

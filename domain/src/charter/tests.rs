@@ -89,10 +89,10 @@ fn a_new_policy_has_the_next_version() {
     let after = charter().when(change(policy(2))).then([changed(policy(2)).into()]);
     assert_eq!(after.in_force().map(|standing| standing.policy.version), Ok(2));
     for version in [0, 1, 3] {
-        charter().when(change(policy(version))).then_refused(Rule::PolicyInvalid);
+        charter().when(change(policy(version))).then_refused(ErrorCode::PolicyInvalid);
     }
     let last = founded_with(policy(u32::MAX));
-    given::<Charter>([last.into()]).when(change(policy(0))).then_refused(Rule::PolicyInvalid);
+    given::<Charter>([last.into()]).when(change(policy(0))).then_refused(ErrorCode::PolicyInvalid);
 }
 
 /// This build knows only one edition, so `scripts/rehearse` tests the whole upgrade against a patched build.
@@ -107,7 +107,7 @@ fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
     for edition in [1, 2] {
         assert_eq!(
             in_force.change_edition(edition).map_err(|error| error.rule),
-            Err(Rule::Edition)
+            Err(ErrorCode::Edition)
         );
     }
 }
@@ -124,14 +124,14 @@ fn a_policy_names_only_groups_that_exist() {
     let demand = Demand::Approvals(Approvals { require });
     let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
     let next = Policy { rules: vec![rule], ..policy(2) };
-    given::<Charter>([founded().into()]).when(change(next)).then_refused(Rule::QuorumUnmeetable);
+    given::<Charter>([founded().into()]).when(change(next)).then_refused(ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
 fn a_log_begins_with_its_only_charter() {
     let found_log = || Command::Found(founded());
-    given::<Charter>([founded().into()]).when(found_log()).then_refused(Rule::CharterState);
-    given::<Charter>([]).when(change(policy(2))).then_refused(Rule::CharterState);
+    given::<Charter>([founded().into()]).when(found_log()).then_refused(ErrorCode::CharterState);
+    given::<Charter>([]).when(change(policy(2))).then_refused(ErrorCode::CharterState);
     given::<Charter>([]).cannot_be_followed_by(changed(policy(2)));
     given::<Charter>([founded().into()]).cannot_be_followed_by(founded());
 }
@@ -143,7 +143,7 @@ fn a_person_has_only_their_own_roles() {
     assert!(standing.require_role(ANN, Role::Approver).is_ok());
     for (person, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
         let refusal = standing.require_role(person, role).expect_err("no such role");
-        assert_eq!(refusal.rule, Rule::RoleMissing);
+        assert_eq!(refusal.rule, ErrorCode::RoleMissing);
     }
 }
 
@@ -179,7 +179,7 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let refused = |certificate, head| {
         given::<Charter>([founded().into()])
             .when(resume(certificate, head))
-            .then_refused(Rule::LogResumption);
+            .then_refused(ErrorCode::LogResumption);
     };
     refused(certificate(1, head), head);
     refused(certificate(0, head), head);
@@ -189,5 +189,5 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let mut pointless = certificate(1, head);
     pointless.resumption.abandoned = head;
     refused(pointless, head);
-    given::<Charter>([]).when(resume(certificate(1, head), head)).then_refused(Rule::CharterState);
+    given::<Charter>([]).when(resume(certificate(1, head), head)).then_refused(ErrorCode::CharterState);
 }

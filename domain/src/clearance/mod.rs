@@ -4,7 +4,7 @@
 
 use crate::{
     Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, Network, PersonId,
-    ProposalId, Refusal, Rule, TextError, Timestamp, TransferId,
+    ProposalId, Refusal, ErrorCode, TextError, Timestamp, TransferId,
     charter::Signed,
     event::events,
     id::derived,
@@ -280,7 +280,7 @@ impl Aggregate for Clearance {
     type Event = ClearanceEvent;
 
     fn decide(&self, answered: Answered) -> Result<Vec<ClearanceEvent>, Refusal> {
-        let refuse = |reason: &str| Rule::ClearanceInvalid.refuse(reason);
+        let refuse = |reason: &str| ErrorCode::ClearanceInvalid.refuse(reason);
         let new = NewestAnswer::from(&answered);
         match self.newest(&answered.check) {
             // The compliance server repeats an answer if it doesn't know whether it arrived.

@@ -37,7 +37,7 @@ fn only_a_newer_answer_replaces_the_last_one() {
     with().when(by_server(Verdict::Clear, 5)).then_nothing();
     for seconds in [4, 5] {
         let older = by_server(Verdict::Refuse, seconds);
-        with().when(older).then_refused(Rule::ClearanceInvalid);
+        with().when(older).then_refused(ErrorCode::ClearanceInvalid);
     }
     let refused = by_server(Verdict::Refuse, 6);
     let clearance = with().when(refused.clone()).then([refused.into()]);
@@ -49,7 +49,7 @@ fn only_a_newer_answer_replaces_the_last_one() {
 fn after_officers_cleared_it_the_server_can_only_refuse() {
     let with = || given::<Clearance>([by_officers(Verdict::Clear).into()]);
     let waiting = by_server(Verdict::Waiting(Party::Service), 6);
-    with().when(waiting).then_refused(Rule::ClearanceInvalid);
+    with().when(waiting).then_refused(ErrorCode::ClearanceInvalid);
     let refused = by_server(Verdict::Refuse, 6);
     with().when(refused.clone()).then([refused.into()]);
 }

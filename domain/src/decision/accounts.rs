@@ -2,7 +2,7 @@
 
 use super::Decided;
 use crate::{
-    AccountId, Asset, ClientId, Intent, PersonId, Refusal, Rule, State,
+    AccountId, Asset, ClientId, Intent, PersonId, Refusal, ErrorCode, State,
     account::{self, NameRequested},
     charter::Role,
 };
@@ -27,13 +27,13 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
         let expected_id = AccountId::of(client, asset);
         if id != expected_id {
             let reason = format!("the client's account in {asset} has the id {expected_id}");
-            return Rule::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reason);
         }
     } else if crate::id::is_derived(id.0) {
         // Otherwise it could take the id of an account in a token, and get its deposits as native
         // coins.
         let reason = "ids of UUID version 8 are for accounts in tokens: use a random one";
-        return Rule::AccountState.refuse(reason);
+        return ErrorCode::AccountState.refuse(reason);
     }
     // Deposits open accounts in tokens, and must not be refused. There can't be many of these,
     // because the policy names the tokens.
@@ -41,7 +41,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
     if is_limited && state.account_holders.get(&client).is_some_and(|count| *count >= MAX_ACCOUNTS)
     {
         let reason = format!("client {client} has {MAX_ACCOUNTS} accounts, and can't have more");
-        return Rule::CountLimit.refuse(reason);
+        return ErrorCode::CountLimit.refuse(reason);
     }
     state.ask_account(id, account::Command::Open { client, asset })
 }
@@ -52,7 +52,7 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
         let only_to = &state.claim(id)?.only_to;
         if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
             let reason = format!("the money in account {id} can only go to {to}");
-            return Rule::AccountRestricted.refuse(reason);
+            return ErrorCode::AccountRestricted.refuse(reason);
         }
     }
     Ok(())
@@ -75,7 +75,7 @@ pub(super) fn check_admitted(state: &State, asset: Asset) -> Result<(), Refusal>
     } else {
         format!("the policy doesn't admit {asset}: a quorum must add the token first")
     };
-    Rule::TokenUnknown.refuse(reason)
+    ErrorCode::TokenUnknown.refuse(reason)
 }
 
 /// Returns the account that gets a deposit at an address of account `owner`. For a token, this is

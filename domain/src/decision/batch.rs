@@ -6,7 +6,7 @@
 
 use super::{Decided, Events, ask, freeze, holds, payment, signers};
 use crate::{
-    AccountId, AddressPath, Amount, Branch, Bytes, Event, Intent, Refusal, Rule, State, Stream,
+    AccountId, AddressPath, Amount, Branch, Bytes, Event, Intent, Refusal, ErrorCode, State, Stream,
     Timestamp, TransferId, cancellation,
     charter::Link,
     key::Custody,
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::TransferState.refuse(reason)
+    ErrorCode::TransferState.refuse(reason)
 }
 
 fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
@@ -71,7 +71,7 @@ pub fn form_batch(
         return refuse(format!("a batch pays at most {MAX_MEMBERS} transfers, and none twice"));
     }
     if *state.transfer(id) != Transfer::Unknown {
-        return Rule::IdTaken.refuse("there is a transfer with this id already");
+        return ErrorCode::IdTaken.refuse("there is a transfer with this id already");
     }
     let load = |member: &TransferId| {
         let request = check_batchable(state, *member);
@@ -96,7 +96,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
     }
     let change_path = AddressPath { branch: Branch::Change, index: 0 };
     let Some((change, _)) = state.holding(first.wallet)?.address_at(change_path) else {
-        return Rule::WalletState.refuse("the wallet has no change address yet");
+        return ErrorCode::WalletState.refuse("the wallet has no change address yet");
     };
     let nobody = AccountId(Uuid::nil());
     Ok(Intent {
@@ -115,7 +115,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
 }
 
 fn sum(mut amounts: impl Iterator<Item = Amount>) -> Result<Amount, Refusal> {
-    let overflow = || Refusal::new(Rule::AmountInvalid, "the batch's sums are above 2^128");
+    let overflow = || Refusal::new(ErrorCode::AmountInvalid, "the batch's sums are above 2^128");
     amounts.try_fold(Amount::ZERO, Amount::checked_add).ok_or_else(overflow)
 }
 

@@ -5,7 +5,7 @@
 
 use super::moves::{MoveLimits, upkeep};
 use crate::{
-    AddressPath, Amount, Intent, Refusal, Rule, Spends, State, Timestamp, TransferId,
+    AddressPath, Amount, Intent, Refusal, ErrorCode, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
     transfer::{Move, MoveRequested, Transfer, TransferRequest},
@@ -19,7 +19,7 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     check_caller(state, intent)?;
     if intent.allowance_token(&charter.policy.tokens).is_some() {
         upkeep(state, intent.network).map_err(|Refusal { reason, .. }| {
-            Refusal::new(Rule::CallInvalid, format!("{reason}, which must pay for the allowance"))
+            Refusal::new(ErrorCode::CallInvalid, format!("{reason}, which must pay for the allowance"))
         })?;
     }
     Ok(())
@@ -30,14 +30,14 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let claim = state.claim(intent.account)?;
     if claim.only_to.is_some() {
-        return Rule::AccountRestricted.refuse("withheld money can't be used for a call");
+        return ErrorCode::AccountRestricted.refuse("withheld money can't be used for a call");
     }
     if let Some((_, Some(owner))) = state.holding(intent.wallet)?.address_at(AddressPath::OWN)
         && state.claim(owner)?.client == claim.client
     {
         return Ok(());
     }
-    Rule::CallInvalid.refuse(
+    ErrorCode::CallInvalid.refuse(
         "only the client who has the wallet's first address can call contracts: give this client a \
          wallet of its own",
     )
@@ -57,11 +57,11 @@ pub fn allowance_move(
     } else {
         let intent = check_member(state, call, now, now)?.intent;
         let Some(token) = intent.allowance_token(&state.policy()?.tokens) else {
-            return Rule::InternalMove.refuse("this transfer needs no allowance");
+            return ErrorCode::InternalMove.refuse("this transfer needs no allowance");
         };
         if let Some(earlier) = earlier_allowance(state, intent) {
             let reason = format!("the contract may still have the allowance of call {earlier}");
-            return Rule::InternalMove.refuse(reason);
+            return ErrorCode::InternalMove.refuse(reason);
         }
         (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
     };
@@ -118,18 +118,18 @@ pub(super) fn check_move(
     if *requested == expected {
         return Ok(());
     }
-    Rule::InternalMove
+    ErrorCode::InternalMove
         .refuse("an allowance has exactly its call's token, contract and amount, and then 0")
 }
 
 /// Checks that the grant is signed, and that nothing revokes it yet.
 fn check_stands(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
     if allowance.is_over || allowance.revocation.is_some() {
-        return Rule::TransferState.refuse("its allowance has ended");
+        return ErrorCode::TransferState.refuse("its allowance has ended");
     }
     if state.transfer(allowance.grant).awaits_signature() {
         let reason = format!("it waits for its allowance, transfer {}", allowance.grant);
-        return Rule::TransferState.refuse(reason);
+        return ErrorCode::TransferState.refuse(reason);
     }
     Ok(())
 }
@@ -142,7 +142,7 @@ pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
     }
     match state.allowances.get(&id) {
         Some(allowance) => check_stands(state, allowance),
-        None => Rule::TransferState.refuse("the call needs an allowance first"),
+        None => ErrorCode::TransferState.refuse("the call needs an allowance first"),
     }
 }
 
@@ -158,7 +158,7 @@ pub(super) fn check_nonce(
         && allowance.grant != id
         && matches!(spends, Spends::AccountNonce(nonce) if Some(*nonce) <= allowance.grant_nonce)
     {
-        return Rule::WalletReserved.refuse("its account nonce must be above that of the grant");
+        return ErrorCode::WalletReserved.refuse("its account nonce must be above that of the grant");
     }
     Ok(())
 }

@@ -5,14 +5,14 @@
 
 use super::{Decided, moves, proposal::NewProposal, request};
 use crate::{
-    Asset, Intent, Refusal, Rule, State, Timestamp, WalletId,
+    Asset, Intent, Refusal, ErrorCode, State, Timestamp, WalletId,
     policy::{Upkeep, WalletCeiling},
     transfer::MoveRequested,
     wallet::DerivedAddress,
 };
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::InternalMove.refuse(reason)
+    ErrorCode::InternalMove.refuse(reason)
 }
 
 /// Returns the ceiling of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
@@ -29,7 +29,7 @@ pub fn ceiling_of(
     if holding.network.funds().has_utxos() && !asset.is_native() {
         let reason =
             format!("{asset} can't have a ceiling: tokens move with the coins of their UTXOs");
-        return Rule::WalletTier.refuse(reason);
+        return ErrorCode::WalletTier.refuse(reason);
     }
     let colder = state.holding(ceiling.colder)?;
     if colder.tier > holding.tier && colder.network == holding.network {
@@ -40,7 +40,7 @@ pub fn ceiling_of(
          another network",
         ceiling.colder
     );
-    Rule::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reason)
 }
 
 /// Whether a move of this asset from the wallet to its colder one is already under way.

@@ -8,7 +8,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    Event, KeyId, PersonId, Refusal, Rule, State, Timestamp,
+    Event, KeyId, PersonId, Refusal, ErrorCode, State, Timestamp,
     key::{
         self, CeremonyPlan, Confirmed, Custody, Halted, Key, KeyEvent, KeyRequest, RoundPublished,
     },
@@ -55,7 +55,7 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
                 "its id ends with the same 31 bits as key {key}, so offline signers would derive \
                  the same keys: choose another id"
             );
-            Rule::IdTaken.refuse(reason)
+            ErrorCode::IdTaken.refuse(reason)
         }
     }
 }
@@ -76,7 +76,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
         || !signers::has_signed(state, *signer, &text, signature)?
     {
         let reason = format!("signer {signer} did not sign this confirmation");
-        return Rule::CeremonySignature.refuse(reason);
+        return ErrorCode::CeremonySignature.refuse(reason);
     }
     Ok(())
 }
@@ -98,7 +98,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
     // Otherwise its proposal could not be answered or cancelled any more.
     if let Key::Requested(_) = key {
         let reason = "the ceremony awaits its approval: cancel its proposal instead";
-        return Rule::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reason);
     }
     let Key::Ceremony(ceremony) = key else { return key.not_now() };
     let failed = state.ask_key(id, key::Command::Fail { reason: reason.to_owned() })?;

@@ -10,7 +10,7 @@ use super::{
     request,
 };
 use crate::{
-    AccountId, Address, DepositId, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
+    AccountId, Address, DepositId, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
     TransferId,
     clearance::{self, About, Answered, Author, Check, NewestAnswer, Party, Verdict},
     deposit::{Deposit, DepositSeen},
@@ -55,7 +55,7 @@ impl ClearanceStatus {
         match self {
             Self::Clear => Ok(()),
             Self::Refused(refusal) => Err(refusal),
-            Self::Waits(_) => Rule::ClearanceMissing.refuse(self.waiting().unwrap_or_default()),
+            Self::Waits(_) => ErrorCode::ClearanceMissing.refuse(self.waiting().unwrap_or_default()),
         }
     }
 }
@@ -64,18 +64,18 @@ impl ClearanceStatus {
 pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let Author::Server { until, signed } = &answered.author else {
-        return Rule::ClearanceInvalid.refuse("compliance officers answer through a proposal");
+        return ErrorCode::ClearanceInvalid.refuse("compliance officers answer through a proposal");
     };
     if answered.check == Check::Lists {
-        return Rule::ClearanceInvalid.refuse("the log itself says who is listed");
+        return ErrorCode::ClearanceInvalid.refuse("the log itself says who is listed");
     }
     if matches!(answered.check, Check::Observers(_)) {
-        return Rule::ClearanceInvalid.refuse("observers sign observations, not answers");
+        return ErrorCode::ClearanceInvalid.refuse("observers sign observations, not answers");
     }
     if *until <= signed.at {
-        return Rule::ClearanceInvalid.refuse("it would count for no time");
+        return ErrorCode::ClearanceInvalid.refuse("it would count for no time");
     }
-    check_time(signed.at, now, Rule::ClearanceInvalid)?;
+    check_time(signed.at, now, ErrorCode::ClearanceInvalid)?;
     charter.check_compliance(signed, &statement::clearance(state, charter.log, &answered))?;
     check_open(state, &answered.about)?;
     check_proof(state, &answered, signed.at)?;
@@ -86,7 +86,7 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decid
 fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(), Refusal> {
     let is_address = matches!(answered.about, About::Address { .. });
     let needs_proof = is_address && answered.answer == Verdict::Clear;
-    let refuse = |reason: String| Rule::ClearanceInvalid.refuse(reason);
+    let refuse = |reason: String| ErrorCode::ClearanceInvalid.refuse(reason);
     let proof = match &answered.proof {
         Some(proof) if needs_proof && answered.check == Check::Ownership => proof,
         Some(_) => {
@@ -110,7 +110,7 @@ fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(),
 /// on.
 pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
-    check_time(read.signed.at, now, Rule::ListInvalid)?;
+    check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
     charter.check_compliance(&read.signed, &statement::list_read(charter.log, &read))?;
     ask(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
@@ -119,7 +119,7 @@ pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decide
 pub(super) fn record_subject(state: &State, command: subjects::Command, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let signed = command.signed();
-    check_time(signed.at, now, Rule::SubjectInvalid)?;
+    check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
     charter.check_compliance(signed, &statement::personal_data(charter.log, &command))?;
     ask(Stream::Subjects, &state.subjects, command)
 }
@@ -141,7 +141,7 @@ fn check_open(state: &State, about: &About) -> Result<(), Refusal> {
         return Ok(());
     }
     let reason = format!("{about} needs no clearance: it doesn't exist, or is over");
-    Rule::ClearanceInvalid.refuse(reason)
+    ErrorCode::ClearanceInvalid.refuse(reason)
 }
 
 /// Returns the newest answer to a check. Those of a former compliance server don't count, because it may have been
@@ -170,7 +170,7 @@ fn status_of(
             Some(newest) if newest.clears(*max_age_s, now) => continue,
             Some(newest) if newest.answer == Verdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");
-                return ClearanceStatus::Refused(Refusal::new(Rule::ClearanceRefused, reason));
+                return ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason));
             }
             // An answer that is too old must be given again.
             Some(newest) => newest.answer.party().unwrap_or(Party::Service),
@@ -224,7 +224,7 @@ fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label
 /// Refuses to pay an address that a list names. Nobody can allow it.
 pub(crate) fn check_listed(state: &State, address: &Address) -> Result<(), Refusal> {
     let Some(list) = list_with(state, address)? else { return Ok(()) };
-    Rule::DestinationListed.refuse(format!("{address} is on the list {list}"))
+    ErrorCode::DestinationListed.refuse(format!("{address} is on the list {list}"))
 }
 
 /// Whether every list that the policy needs was read recently enough at `now`.
@@ -258,7 +258,7 @@ fn deposit_status(
     // Its money may have been returned. A server could call it undone, and see it again for the client.
     if state.accounts.contains_key(&AccountId::withheld(id)) {
         let reason = "it was withheld before a reorganisation: propose to withhold it again";
-        return Ok(ClearanceStatus::Refused(Refusal::new(Rule::ClearanceRefused, reason)));
+        return Ok(ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason)));
     }
     let about = About::Deposit(id);
     let is_allowed = newest_answer(state, &about, &Check::Lists).is_some();
@@ -393,13 +393,13 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
         return Ok(None);
     }
     let refusal = clear(state, id, at).err();
-    Ok(refusal.filter(|refusal| refusal.rule != Rule::ClearanceMissing))
+    Ok(refusal.filter(|refusal| refusal.rule != ErrorCode::ClearanceMissing))
 }
 
 /// Ends a transfer that can never be paid, and frees what it has reserved.
 pub(super) fn refuse(state: &State, id: TransferId) -> Decided {
     let Some(Refusal { rule, reason }) = objection(state, id)? else {
-        return Rule::TransferState.refuse("nothing forbids the transfer");
+        return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
     let refused = Refused { rule, reason: reason.clone() };
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
@@ -413,7 +413,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Decided {
         return transfer.not_now();
     };
     if now < until {
-        return Rule::TransferState.refuse(format!("it can be cleared until {until}"));
+        return ErrorCode::TransferState.refuse(format!("it can be cleared until {until}"));
     }
     payment::end(state, id, transfer::Command::Expire, "it was not cleared in time")
 }
@@ -443,7 +443,7 @@ pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Res
         }
         (About::Transfer(_) | About::Deposit(_), _) => return Ok(()),
     };
-    Rule::ClearanceInvalid.refuse(reason)
+    ErrorCode::ClearanceInvalid.refuse(reason)
 }
 
 /// Returns who decides: the quorum for compliance, without the person who requested the transfer. A
@@ -483,7 +483,7 @@ pub(crate) fn check_same_quorums(
         return Ok(());
     }
     let reason = "others must decide about this deposit since its sender was listed: ask them";
-    Rule::ClearanceInvalid.refuse(reason)
+    ErrorCode::ClearanceInvalid.refuse(reason)
 }
 
 /// Records that compliance officers have cleared something.

@@ -4,7 +4,7 @@
 
 use super::{Decided, ask, facts::check_time};
 use crate::{
-    ClientId, Refusal, Rule, State, Stream, Timestamp,
+    ClientId, Refusal, ErrorCode, State, Stream, Timestamp,
     charter::Role,
     clients::{Author, ClientStatus, ClientStatusSet},
     policy::{ClientRules, Label, Policy},
@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub(crate) fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::ClientStatus.refuse(reason)
+    ErrorCode::ClientStatus.refuse(reason)
 }
 
 fn rules(policy: &Policy) -> Option<&ClientRules> {
@@ -53,7 +53,7 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
             }
         }
         Author::Server(signed) => {
-            check_time(signed.at, now, Rule::ClientStatus)?;
+            check_time(signed.at, now, ErrorCode::ClientStatus)?;
             charter
                 .check_compliance(signed, &statement::client_status(charter.log, &status_set))?;
             let current = state.clients.status(status_set.client);
@@ -101,7 +101,7 @@ pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusa
         Some(ClientStatus::Closed { since }) => format!("client {client} left at {since}"),
         None => format!("client {client} is not active yet"),
     };
-    Rule::ClientInactive.refuse(reason)
+    ErrorCode::ClientInactive.refuse(reason)
 }
 
 /// Refuses new transfers of a client who isn't active, or whose review is overdue.
@@ -116,7 +116,7 @@ pub(crate) fn check_request(
     }
     match state.clients.status(client) {
         Some(ClientStatus::Active { review_by, .. }) if now >= *review_by => {
-            Rule::ReviewOverdue.refuse(format!("client {client} had to be reviewed by {review_by}"))
+            ErrorCode::ReviewOverdue.refuse(format!("client {client} had to be reviewed by {review_by}"))
         }
         Some(_) | None => Ok(()),
     }

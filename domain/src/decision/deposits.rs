@@ -9,7 +9,7 @@ use super::{
     wallets::{balance_of, path_of},
 };
 use crate::{
-    DepositId, Network, Refusal, Rule, State, Stream, account,
+    DepositId, Network, Refusal, ErrorCode, State, Stream, account,
     deposit::{self, Deposit, DepositSeen, Origin},
     wallet::{self, Coin, FundsReceived, FundsReversed, Holding, OutPoint},
 };
@@ -17,7 +17,7 @@ use crate::{
 /// Records a deposit that the server saw on its chain.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
     if seen.origin == Origin::Difference {
-        return Rule::DepositState.refuse("only a quorum can credit a difference as a deposit");
+        return ErrorCode::DepositState.refuse("only a quorum can credit a difference as a deposit");
     }
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
     // admitted since. A quorum may have credited those as a difference. A hostile server could also
@@ -30,14 +30,14 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
     {
         let reason = "it is part of a difference that a quorum has credited or can credit: \
                        resolve that, if it is open, to credit the deposit instead";
-        return Rule::DifferenceState.refuse(reason);
+        return ErrorCode::DifferenceState.refuse(reason);
     }
     if state.may_have_forgotten(id, network, height) {
         let reason = format!(
             "deposits in block {height} are forgotten, so this one may have been credited: if the log lacks it, \
              reconciliation finds a difference"
         );
-        return Rule::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reason);
     }
     // A reverted deposit can return with any amount and account, so it is checked like a new one.
     if !state.has_deposit_in_block(id) {
@@ -58,7 +58,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
     if is_same || !coins.gone.contains(&utxo) {
         return Ok(());
     }
-    Rule::DepositState.refuse(format!(
+    ErrorCode::DepositState.refuse(format!(
         "a transfer uses the UTXO {utxo}, so its address and amount can't change: check the chain node"
     ))
 }
@@ -69,18 +69,18 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
     let holding = state.holding(seen.wallet)?;
     if id != DepositId::of(holding.network, &seen.place) {
         let reason = "a deposit's id must be derived from its network and place";
-        return Rule::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reason);
     }
     let derived = holding.addresses.get(&seen.address);
     let owner = derived.and_then(|derived| derived.account);
     let account = owner.map(|owner| credited_account(state, owner, seen.asset)).transpose()?;
     if account != Some(seen.account) {
         let reason = format!("{} is no deposit address of account {}", seen.address, seen.account);
-        return Rule::AddressState.refuse(reason);
+        return ErrorCode::AddressState.refuse(reason);
     }
     if !holding.network.holds(seen.asset) {
         let reason = format!("{} isn't an asset of {}", seen.asset, holding.network);
-        return Rule::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reason);
     }
     check_admitted(state, seen.asset)?;
     if !seen.asset.is_native()
@@ -88,17 +88,17 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
         && seen.place != DepositSeen::place_in(DepositSeen::transaction(&seen.place), seen.asset)
     {
         let reason = "the place of a token in a UTXO is `<outpoint>#<symbol>`";
-        return Rule::DepositState.refuse(reason);
+        return ErrorCode::DepositState.refuse(reason);
     }
     if !can_credit(state, seen.account, seen.asset) {
         let reason = format!("open the client's account in {} first", seen.asset);
-        return Rule::AccountState.refuse(reason);
+        return ErrorCode::AccountState.refuse(reason);
     }
     if seen.amount.is_zero() {
-        return Rule::AmountInvalid.refuse("a deposit can't have the amount 0");
+        return ErrorCode::AmountInvalid.refuse("a deposit can't have the amount 0");
     }
     if moves::is_move(state, holding.network, &seen.place) {
-        return Rule::InternalMove.refuse("it is an internal move, and nobody's deposit");
+        return ErrorCode::InternalMove.refuse("it is an internal move, and nobody's deposit");
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
         Some(owner) => open(state, seen.account, state.claim(owner)?.client, seen.asset)?,
@@ -109,7 +109,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
 
 /// Returns what the server saw of a deposit on its chain.
 pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal> {
-    let refusal = |reason| Refusal::new(Rule::DepositState, reason);
+    let refusal = |reason| Refusal::new(ErrorCode::DepositState, reason);
     let deposit = state.deposits.get(&id).ok_or_else(|| refusal("there is no such deposit"))?;
     let settled = || refusal("the deposit is settled: no reorganisation is expected to undo it");
     deposit.seen().ok_or_else(settled)
@@ -132,7 +132,7 @@ pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> Decided {
     let network = state.holding(seen.wallet)?.network;
     let id = DepositId::of(network, &seen.place);
     if state.deposits.contains_key(&id) {
-        return Rule::DepositState.refuse("there is such a deposit already");
+        return ErrorCode::DepositState.refuse("there is such a deposit already");
     }
     let required = required_confirmations(state, network)?;
     let recorded = record(state, id, seen.clone())?;
@@ -145,7 +145,7 @@ fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusa
     let policy = state.policy()?;
     policy.confirmations.get(&network).copied().ok_or_else(|| {
         let reason = format!("the policy names no confirmations for {network}");
-        Refusal::new(Rule::PolicyInvalid, reason)
+        Refusal::new(ErrorCode::PolicyInvalid, reason)
     })
 }
 
@@ -167,7 +167,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
             "the wallet has less of {asset} on its chain than in the log: that difference must be \
              resolved first"
         );
-        return Rule::DifferenceState.refuse(reason);
+        return ErrorCode::DifferenceState.refuse(reason);
     }
     let command = if !holding.network.funds().has_utxos() {
         let path = balance_of(holding, &seen.address)?;
@@ -184,7 +184,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
     seen.place
         .parse()
-        .map_err(|error: crate::TextError| Refusal::new(Rule::DepositState, error.to_string()))
+        .map_err(|error: crate::TextError| Refusal::new(ErrorCode::DepositState, error.to_string()))
 }
 
 /// The deposits of tokens that were seen in the same output as these native coins.

@@ -3,7 +3,7 @@
 
 use super::{Decided, ask};
 use crate::{
-    Refusal, Rule, State, Stream, Timestamp,
+    Refusal, ErrorCode, State, Stream, Timestamp,
     price::{Quote, Quoted},
     statement,
 };
@@ -13,7 +13,7 @@ const MAX_AHEAD_S: u64 = 60;
 
 /// Refuses a signed statement that is dated in the future, because it would count as the newest until
 /// then.
-pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: Rule) -> Result<(), Refusal> {
+pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: ErrorCode) -> Result<(), Refusal> {
     if at > now.plus_seconds(MAX_AHEAD_S) {
         return Err(Refusal::new(rule, format!("it is dated {at}, but it is only {now}")));
     }
@@ -23,16 +23,16 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: Rule) -> Result<()
 pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let Some(source) = &charter.policy.prices else {
-        return Rule::PriceInvalid.refuse("the policy names no source of prices");
+        return ErrorCode::PriceInvalid.refuse("the policy names no source of prices");
     };
     if quoted.currency != source.currency {
         let reason = format!("prices must be in {}, as the policy says", source.currency);
-        return Rule::PriceInvalid.refuse(reason);
+        return ErrorCode::PriceInvalid.refuse(reason);
     }
-    check_time(quoted.at, now, Rule::PriceInvalid)?;
+    check_time(quoted.at, now, ErrorCode::PriceInvalid)?;
     let text = statement::price(&Quote::from(&quoted));
     if !statement::verify(&source.key, &text, &quoted.signature) {
-        return Rule::PriceInvalid.refuse("the policy's price source did not sign this price");
+        return ErrorCode::PriceInvalid.refuse("the policy's price source did not sign this price");
     }
     ask(Stream::Prices, &state.prices, quoted)
 }

@@ -2,7 +2,7 @@
 
 use super::{Decided, ask};
 use crate::{
-    ClientId, Intent, Refusal, Rule, State, Stream,
+    ClientId, Intent, Refusal, ErrorCode, State, Stream,
     charter::Role,
     freeze::{self, FreezeScope},
     transfer::{ReturnPurpose, TransferRequest},
@@ -21,7 +21,7 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     match scope {
         FreezeScope::Wallet(id) => state.holding(*id).map(drop),
         FreezeScope::Client(id) if state.account_holders.contains_key(id) => Ok(()),
-        FreezeScope::Client(_) => Rule::AccountState.refuse("this client has no account"),
+        FreezeScope::Client(_) => ErrorCode::AccountState.refuse("this client has no account"),
         FreezeScope::Destination { .. } | FreezeScope::Everything => Ok(()),
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{Decided, check_trusted, signers};
 use crate::{
-    KeyId, Refusal, Rule, SignerId, State, Timestamp,
+    KeyId, Refusal, ErrorCode, SignerId, State, Timestamp,
     key::{self, BackedUp, RecoveryDrilled},
     statement,
 };
@@ -18,11 +18,11 @@ const MAX_REPORT_AGE_S: u64 = 7 * 86_400;
 fn check_time(taken_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if taken_at > now.plus_seconds(MAX_AHEAD_S) {
         let reason = format!("the signer dated it {taken_at}, but it is only {now}");
-        return Rule::KeyBackup.refuse(reason);
+        return ErrorCode::KeyBackup.refuse(reason);
     }
     if taken_at.plus_seconds(MAX_REPORT_AGE_S) < now {
         let reason = format!("it is of {taken_at}, and reports expire after a week: make another");
-        return Rule::KeyBackup.refuse(reason);
+        return ErrorCode::KeyBackup.refuse(reason);
     }
     Ok(())
 }
@@ -35,7 +35,7 @@ fn check_report(
     signature: &crate::Bytes,
 ) -> Result<(), Refusal> {
     if !signers::has_signed(state, signer, text, signature)? {
-        return Rule::KeyBackup.refuse(format!("signer {signer} did not sign this"));
+        return ErrorCode::KeyBackup.refuse(format!("signer {signer} did not sign this"));
     }
     check_trusted(state, [&signer])
 }
@@ -48,7 +48,7 @@ pub(super) fn back_up(state: &State, id: KeyId, backed_up: BackedUp, now: Timest
     check_time(backed_up.taken_at, now)?;
     let stranger = backed_up.officers.iter().find(|id| !charter.people.contains_key(id));
     if let Some(stranger) = stranger {
-        return Rule::KeyBackup.refuse(format!("person {stranger} is not in the charter"));
+        return ErrorCode::KeyBackup.refuse(format!("person {stranger} is not in the charter"));
     }
     state.ask_key(id, key::Command::BackUp(backed_up))
 }

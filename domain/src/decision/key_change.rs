@@ -8,7 +8,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    Event, KeyId, Refusal, Rule, SignerId, State, Timestamp,
+    Event, KeyId, Refusal, ErrorCode, SignerId, State, Timestamp,
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
@@ -46,7 +46,7 @@ pub fn restoring_change(
 ) -> Result<KeyChange, Refusal> {
     let active = state.key(key).existing()?;
     let Some(index) = active.index_of(lost) else {
-        return Rule::CeremonyPlan.refuse(format!("signer {lost} does not hold the key"));
+        return ErrorCode::CeremonyPlan.refuse(format!("signer {lost} does not hold the key"));
     };
     let joining = Some(Joining { signer: joining, index });
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
@@ -78,7 +78,7 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
                 "{rule}: a quarantined signer holds the key of wallet {wallet}: rotate the wallet \
                  to another key instead"
             );
-            Rule::Policy.refuse(reason)
+            ErrorCode::Policy.refuse(reason)
         }
         Some((_, OnCompromise::Refresh)) | None => Ok(()),
     }
@@ -137,7 +137,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> R
     if signers::has_signed(state, *signer, &text, signature)? {
         return Ok(());
     }
-    Rule::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
+    ErrorCode::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
 }
 
 pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> Decided {
@@ -158,7 +158,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
         // Otherwise its proposal could not be answered or cancelled any more.
         let reason = "no approved change is under way: cancel the proposal if one awaits approval";
-        return Rule::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reason);
     };
     let fail = Command::Change(ChangeCommand::Fail { reason: reason.to_owned() });
     Ok(state.ask_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))

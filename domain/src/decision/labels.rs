@@ -3,7 +3,7 @@
 
 use super::{Decided, ask};
 use crate::{
-    PersonId, Refusal, Rule, State, Stream,
+    PersonId, Refusal, ErrorCode, State, Stream,
     charter::Role,
     labels::{LabelChanged, Labelled},
     policy::Label,
@@ -31,7 +31,7 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> Decided {
         }
         Labelled::Signer(id) => {
             if !is_in_use(state, changed.labelled) {
-                return Rule::SignerState.refuse(format!("no signer is enrolled as {id}"));
+                return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {id}"));
             }
         }
         // A client can have a label before it has an account.
@@ -59,7 +59,7 @@ pub fn check(state: &State, labelled: Labelled, label: &Label) -> Result<(), Ref
         && let Some((other, _)) = wallets_and_signers.find(is_other)
     {
         let reason = format!("{label} is the label of {} {}", other.kind(), other.id());
-        return Rule::LabelState.refuse(reason);
+        return ErrorCode::LabelState.refuse(reason);
     }
     Ok(())
 }

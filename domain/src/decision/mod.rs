@@ -64,7 +64,7 @@ pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_l
 pub use wallets::next_path;
 
 use crate::{
-    Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
+    Command, Event, PersonId, Refusal, ErrorCode, State, Stream, Timestamp, charter,
     key::{self, KeyRequest},
     order, signer,
     statement::{Answer, SignedAnswer},
@@ -99,7 +99,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
             order::check_transfer_id(intent)?;
         } else if intent.reference.is_some() {
             let reason = "nobody orders moves between our own wallets, so they have no reference";
-            return Rule::Reference.refuse(reason);
+            return ErrorCode::Reference.refuse(reason);
         }
     }
     if let C::RequestTransfer { proposal, .. }

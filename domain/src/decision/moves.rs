@@ -5,7 +5,7 @@
 use super::{Decided, Events, calls, ceiling, freeze, holds, own_node, wallets};
 use crate::{
     AccountId, AddressPath, Amount, Asset, Branch, Budget, DepositId, Intent, Network, ProposalId,
-    Refusal, Rule, State, Sums, Timestamp, WalletId,
+    Refusal, ErrorCode, State, Sums, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_move_cost,
@@ -19,7 +19,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::InternalMove.refuse(reason)
+    ErrorCode::InternalMove.refuse(reason)
 }
 
 /// What the moves of a wallet may cost now, who pays, and where they go.
@@ -64,7 +64,7 @@ pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal
     let upkeep = state.policy()?.upkeep.get(&network);
     upkeep.ok_or_else(|| {
         let reason = format!("the policy has no upkeep for {network}");
-        Refusal::new(Rule::InternalMove, reason)
+        Refusal::new(ErrorCode::InternalMove, reason)
     })
 }
 
@@ -81,7 +81,7 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     }
     // Nobody approves it, so it must not pay anybody's invoice.
     if intent.request.is_some() {
-        return Rule::PaymentRequest.refuse("an internal transfer can't pay an invoice");
+        return ErrorCode::PaymentRequest.refuse("an internal transfer can't pay an invoice");
     }
     if intent.account != limits.account || intent.fees_from != limits.account {
         return refuse(format!("its fee must come from account {}", limits.account));
@@ -150,7 +150,7 @@ fn check_destination(
 /// Refuses to move anything to a wallet whose key is quarantined, because a thief may have it.
 pub(crate) fn check_receiver(state: &State, to: &Holding) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
-        Refusal::new(Rule::InternalMove, format!("the receiving wallet can't be used: {reason}"))
+        Refusal::new(ErrorCode::InternalMove, format!("the receiving wallet can't be used: {reason}"))
     };
     state.key(to.key).active().map(drop).map_err(unusable)
 }

@@ -4,7 +4,7 @@
 
 use super::{Decided, Events, clearance::arrived_deposit, deposits, facts::check_time};
 use crate::{
-    Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, Rule, State, Stream,
+    Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, ErrorCode, State, Stream,
     Timestamp, WalletId,
     charter::Role,
     deposit::{Deposit, DepositSeen},
@@ -19,17 +19,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Records what an observer has signed, as far as something waits for it.
 pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> Decided {
     let Observation { facts, signed } = observation;
-    let invalid = |reason: String| Refusal::new(Rule::ObservationInvalid, reason);
+    let invalid = |reason: String| Refusal::new(ErrorCode::ObservationInvalid, reason);
     let charter = state.charter.in_force()?;
     let machine = charter.machines.get(&signed.machine);
     let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
         let reason = format!("{} is not a machine with the role observer", signed.machine);
-        return Rule::RoleMissing.refuse(reason);
+        return ErrorCode::RoleMissing.refuse(reason);
     };
     if facts.len() > MAX_FACTS {
         return Err(invalid(format!("an observation has at most {MAX_FACTS} facts")));
     }
-    check_time(signed.at, now, Rule::ObservationInvalid)?;
+    check_time(signed.at, now, ErrorCode::ObservationInvalid)?;
     // The hashes come from this log, so a signature about another block, log or policy doesn't verify.
     let mut contents = BTreeMap::new();
     for fact in facts {
@@ -230,7 +230,7 @@ pub(crate) fn check(state: &State, fact: ChainFact) -> Result<(), Refusal> {
         1 => format!("it waits for 1 more observer to see that {fact}"),
         missing => format!("it waits for {missing} more observers to see that {fact}"),
     };
-    Rule::ObserversMissing.refuse(reason)
+    ErrorCode::ObserversMissing.refuse(reason)
 }
 
 /// Refuses to free a transfer's money, or to let a payment follow that nothing but time excludes, until observers agree
@@ -254,7 +254,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
         && !have_officers_agreed(state, fact)
     {
         let reason = "it comes from an address of ours, and the log has no such payment";
-        return Rule::ObserversMissing.refuse(reason);
+        return ErrorCode::ObserversMissing.refuse(reason);
     }
     Ok(())
 }
@@ -281,5 +281,5 @@ pub(crate) fn check_open_to_officers(state: &State, fact: ChainFact) -> Result<(
     } else {
         return Ok(());
     };
-    Rule::ObservationInvalid.refuse(reason)
+    ErrorCode::ObservationInvalid.refuse(reason)
 }

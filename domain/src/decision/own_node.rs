@@ -4,7 +4,7 @@
 //! Lightning is covered by bitcoin that the institution has elsewhere.
 
 use crate::{
-    AccountId, Address, AddressPath, Amount, DepositId, Intent, Network, Refusal, Rule, State,
+    AccountId, Address, AddressPath, Amount, DepositId, Intent, Network, Refusal, ErrorCode, State,
     WalletId,
     deposit::DepositSeen,
     policy::{OwnNode, Upkeep},
@@ -21,7 +21,7 @@ fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Re
     let node = upkeep.and_then(|upkeep| Some((upkeep, upkeep.node.as_ref()?)));
     node.ok_or_else(|| {
         let reason = format!("the policy names no node under `upkeep` of {network}");
-        Refusal::new(Rule::OwnNode, reason)
+        Refusal::new(ErrorCode::OwnNode, reason)
     })
 }
 
@@ -40,7 +40,7 @@ fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refu
     let asset = holding.network.native_asset();
     let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset) else {
-        return Rule::OwnNode.refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
+        return ErrorCode::OwnNode.refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
     };
     let room = limit.min(ceiling.max).checked_sub(node_balance(state, holding.network));
     Ok(room.unwrap_or(Amount::ZERO))
@@ -88,7 +88,7 @@ pub(super) fn check_owner(
     if owner == Some(*account) {
         return Ok(());
     }
-    Rule::OwnNode.refuse(format!(
+    ErrorCode::OwnNode.refuse(format!(
         "refills arrive at the wallet's first address, so give it to the institution's account {account} before \
          anybody else gets one"
     ))
@@ -119,7 +119,7 @@ pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Re
     {
         return Ok(());
     }
-    Rule::OwnNode.refuse(format!(
+    ErrorCode::OwnNode.refuse(format!(
         "account {account} has spent this deposit, so it can't be reverted: fund the account first"
     ))
 }
@@ -145,7 +145,7 @@ fn check_inflow(
     if amount <= room {
         return Ok(());
     }
-    Rule::OwnNode.refuse(format!(
+    ErrorCode::OwnNode.refuse(format!(
         "the node may get {room} more, not {amount}: if the node itself shows this payment, ask a quorum to raise \
          the ceiling"
     ))
@@ -162,7 +162,7 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
         if is_refill && intent.network != *network {
             let room = room_for_refill(state, *network, &intent.destination)?;
             if intent.account != upkeep.account || intent.amount > room {
-                return Rule::OwnNode.refuse(format!(
+                return ErrorCode::OwnNode.refuse(format!(
                     "the node may get {room} more, and only from the institution's account {}",
                     upkeep.account
                 ));
@@ -199,7 +199,7 @@ fn check_covered(
     let available = state.claim(account)?.available();
     let must_keep = node_balance(state, network);
     if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
-        return Rule::OwnNode.refuse(format!(
+        return ErrorCode::OwnNode.refuse(format!(
             "account {account} must keep {must_keep}, because its node has as much"
         ));
     }
@@ -232,10 +232,10 @@ pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(),
     let MoveRequested { intent, internal } = requested;
     if internal.to != intent.wallet || internal.from != AddressPath::OWN || intent.includes_fee {
         let reason = "a channel belongs to the wallet's own node, and its fee is added";
-        return Rule::OwnNode.refuse(reason);
+        return ErrorCode::OwnNode.refuse(reason);
     }
     if is_channel(&intent.destination) != intent.amount.is_zero() {
-        return Rule::OwnNode.refuse("a channel is opened with an amount, and closed without one");
+        return ErrorCode::OwnNode.refuse("a channel is opened with an amount, and closed without one");
     }
     check_peer(state, intent)
 }
@@ -248,7 +248,7 @@ pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> 
     }
     let peer = &intent.destination;
     let reason = format!("the policy names no peer {peer} under `upkeep` of {}", intent.network);
-    Rule::OwnNode.refuse(reason)
+    ErrorCode::OwnNode.refuse(reason)
 }
 
 /// Whether the destination is a node, by its public key. No Bitcoin address begins like this.

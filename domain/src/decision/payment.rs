@@ -8,7 +8,7 @@ use super::{
     Decided, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
 };
 use crate::{
-    Amount, FundsModel, Intent, ProposalId, Refusal, Rule, State, Timestamp, TransferId,
+    Amount, FundsModel, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId,
     cancellation,
     command::Spends,
     key::{ActiveKey, Custody},
@@ -42,7 +42,7 @@ fn check_signers(attempt: &AttemptAuthorised, key: &ActiveKey) -> Result<(), Ref
                 key.cosigners.len()
             ),
         };
-        return Rule::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState.refuse(reason);
     }
     Ok(())
 }
@@ -58,7 +58,7 @@ pub(crate) fn check_attempt<'a>(
     let key = state.key(holding.key).active()?;
     if attempt.key != holding.key {
         let reason = format!("the wallet's key is {}, not {}", holding.key, attempt.key);
-        return Rule::KeyState.refuse(reason);
+        return ErrorCode::KeyState.refuse(reason);
     }
     check_signers(attempt, key)?;
     signers::check_trusted(state, &attempt.signers)?;
@@ -75,11 +75,11 @@ pub(crate) fn check_released(
         return Ok(());
     }
     let Some(approved_at) = request.approved_at else {
-        return Rule::TimeLock.refuse("the transfer is not approved");
+        return ErrorCode::TimeLock.refuse("the transfer is not approved");
     };
     let released_at = approved_at.plus_seconds(delay_s);
     if now < released_at {
-        return Rule::TimeLock.refuse(format!("the transfer waits until {released_at}"));
+        return ErrorCode::TimeLock.refuse(format!("the transfer waits until {released_at}"));
     }
     Ok(())
 }
@@ -145,12 +145,12 @@ pub(super) fn record_partial(state: &State, id: TransferId, partial: PartiallySi
         Custody::Cosigners => key.holders.len().saturating_add(key.cosigners.len()),
         Custody::Shares | Custody::Whole => {
             let reason = "its wallet has a single key, so there are no cosigners";
-            return Rule::AttemptState.refuse(reason);
+            return ErrorCode::AttemptState.refuse(reason);
         }
     };
     if !(1..=cosigner_count).contains(&usize::from(partial.place)) {
         let reason = format!("the wallet has places 1 to {cosigner_count}, not {}", partial.place);
-        return Rule::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState.refuse(reason);
     }
     state.ask_transfer(id, transfer::Command::RecordPartial(partial))
 }
@@ -170,7 +170,7 @@ pub(super) fn confirm(
     // Otherwise the same UTXO would count in the wallet that a sweep empties, and in its successor.
     if !change.is_empty() && !request.has_change() && !request.joins_coins() {
         let reason = "everything that this move spends goes to its destination: it has no change";
-        return Rule::InternalMove.refuse(reason);
+        return ErrorCode::InternalMove.refuse(reason);
     }
     let paid = confirmed.paid;
     let fee = confirmed.fee;
@@ -229,7 +229,7 @@ fn check_abstentions(
     let key = state.key(attempts.current.key).existing()?;
     if !key.cosigners.is_empty() {
         let reason = "outside cosigners can't abstain: cancel the transfer instead";
-        return Rule::TransferAbstentions.refuse(reason);
+        return ErrorCode::TransferAbstentions.refuse(reason);
     }
     let transfer = attempts.request.intent.transfer;
     let mut missing = attempts.named.clone();
@@ -239,14 +239,14 @@ fn check_abstentions(
         let is_valid = enrolled
             .is_some_and(|enrolment| statement::verify(&enrolment.identity_key, &text, signature));
         if !is_valid || !missing.remove(signer) {
-            return Rule::TransferAbstentions.refuse(format!(
+            return ErrorCode::TransferAbstentions.refuse(format!(
                 "the abstention of {signer} is invalid or repeated, or no attempt named this signer"
             ));
         }
     }
     match missing.first() {
         None => Ok(()),
-        Some(signer) => Rule::TransferAbstentions
+        Some(signer) => ErrorCode::TransferAbstentions
             .refuse(format!("signer {signer} has not abstained, so it may have signed")),
     }
 }
@@ -318,7 +318,7 @@ pub(super) fn fail_on_chain(
         FundsModel::Nonces | FundsModel::Expiring => None,
     };
     if let Some(reason) = impossible {
-        return Rule::TransferState.refuse(reason);
+        return ErrorCode::TransferState.refuse(reason);
     }
     let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.to_owned() };
     let events = state.ask_transfer(id, fail)?;

@@ -5,7 +5,7 @@ use super::{
     proposal::{is_void, void},
 };
 use crate::{
-    PersonId, ProposalId, Refusal, Rule, State, Timestamp,
+    PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp,
     charter::{self, PolicyChanged, Role},
     policy::Policy,
     proposal::{self, Answers, Subject},
@@ -14,7 +14,7 @@ use crate::{
 fn policy_of(state: &State, id: ProposalId) -> Result<(&Answers, &Policy), Refusal> {
     let answers = state.proposal(id).answers_unless_closed()?;
     let Subject::PolicyChange(policy) = &answers.opened.subject else {
-        return Rule::ProposalKind.refuse("the proposal isn't about a policy");
+        return ErrorCode::ProposalKind.refuse("the proposal isn't about a policy");
     };
     Ok((answers, policy))
 }
@@ -24,14 +24,14 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Answers, &Policy), Refus
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> Decided {
     let (answers, policy) = policy_of(state, id)?;
     let Some(approved_at) = answers.approved_at else {
-        return Rule::PolicyDelay.refuse("too few have approved it");
+        return ErrorCode::PolicyDelay.refuse("too few have approved it");
     };
     let in_force_at = approved_at.plus_seconds(answers.opened.delay_s);
     if is_void(state, state.proposal(id)) {
         return void(state, id, "of those who agreed, too few are approvers any more");
     }
     if now < in_force_at {
-        return Rule::PolicyDelay.refuse(format!("any officer can veto it until {in_force_at}"));
+        return ErrorCode::PolicyDelay.refuse(format!("any officer can veto it until {in_force_at}"));
     }
     if policy.version <= state.charter.in_force()?.policy.version {
         return void(state, id, "another policy came into force first");

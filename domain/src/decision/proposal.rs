@@ -2,7 +2,7 @@
 
 use super::{Decided, Events, request::judge_again};
 use crate::{
-    Event, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
+    Event, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
     charter::{CharterInForce, Role},
     policy::Quorums,
     proposal::{
@@ -60,7 +60,7 @@ fn check_open_count(state: &State, maker: PersonId, subject: &Subject) -> Result
     let open_proposals = state.open_proposals.range(ids);
     let refuse = |most: usize, what: &str| {
         let reason = format!("{maker} has {most} open proposals{what}: cancel some first");
-        Rule::CountLimit.refuse(reason)
+        ErrorCode::CountLimit.refuse(reason)
     };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
     let is_open_policy = |(_, id): &&(PersonId, ProposalId)| {
@@ -86,7 +86,7 @@ pub(super) fn propose(
 ) -> Decided {
     if matches!(subject, Subject::Transfer(_) | Subject::KeyCeremony(_) | Subject::ChangeKey(_)) {
         let reason = "transfers, keys and changes of keys have requests of their own";
-        return Rule::ProposalKind.refuse(reason);
+        return ErrorCode::ProposalKind.refuse(reason);
     }
     let NewProposal { id, maker, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
@@ -103,7 +103,7 @@ pub(super) fn answer(
     let answers = state.proposal(id).answers_unless_closed()?;
     // This is checked before the signature, so that makers get this reason whatever they signed with.
     if signed.approver == answers.opened.maker {
-        return Rule::MakerChecker.refuse("whoever made the proposal can't answer it");
+        return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
     }
     let charter = state.charter.in_force()?;
     check_program(charter, &answers.opened.subject, signed.approver)?;
@@ -217,7 +217,7 @@ fn check_program(
     }
     let reason =
         format!("{person} is a program, and programs decide only about transfers and bookings");
-    Rule::ApproverNotInGroup.refuse(reason)
+    ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 
 /// Refuses answers about a policy that was compared with another one than the one in force.
@@ -228,7 +228,7 @@ fn check_current(charter: &CharterInForce, opened: &Opened) -> Result<(), Refusa
         let reason = format!(
             "it would follow version {compared_version}, and version {version} is in force"
         );
-        return Rule::PolicyInvalid.refuse(reason);
+        return ErrorCode::PolicyInvalid.refuse(reason);
     }
     Ok(())
 }
@@ -239,7 +239,7 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
         .opened_at
         .get(&id)
         .copied()
-        .ok_or_else(|| Refusal::new(Rule::ProposalNotOpen, "the proposal is not open"))?;
+        .ok_or_else(|| Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open"))?;
     Ok(ProposalContext { log: state.charter.in_force()?.log, proposal: id, opened_at })
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Decided, ask};
 use crate::{
-    Rule, State, Stream,
+    ErrorCode, State, Stream,
     charter::Role,
     reconciliation::{self, DifferenceFound, DifferenceKind, DifferenceResolved},
 };
@@ -11,7 +11,7 @@ pub(super) fn find(state: &State, difference: DifferenceFound) -> Decided {
     let charter = state.charter.in_force()?;
     if !charter.people.contains_key(&difference.owner) {
         let reason = format!("its owner {} is not in the charter", difference.owner);
-        return Rule::RoleMissing.refuse(reason);
+        return ErrorCode::RoleMissing.refuse(reason);
     }
     if let DifferenceKind::Balance { wallet, .. } = &difference.kind {
         state.holding(*wallet)?;

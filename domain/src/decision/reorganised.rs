@@ -3,7 +3,7 @@
 
 use super::{Decided, holds, moves, observers, own_node};
 use crate::{
-    Refusal, Rule, State, TransferId,
+    Refusal, ErrorCode, State, TransferId,
     observation::ChainFact,
     transfer::{self, ConfirmedPayment, Transfer},
     wallet::{self, Reservation, ReservationRestored, Spent},
@@ -25,7 +25,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> Decided {
 /// Reserves in the wallet what the payment had spent.
 fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> Decided {
     let not_reserved =
-        || Refusal::new(Rule::WalletReserved, "nothing was set aside for this transfer");
+        || Refusal::new(ErrorCode::WalletReserved, "nothing was set aside for this transfer");
     let intent = &payment.attempts.request.intent;
     let confirmed = &payment.confirmed;
     let spent = match payment.spent.clone().ok_or_else(not_reserved)? {

@@ -8,7 +8,7 @@ use super::{
     proposal::{self, NewProposal},
 };
 use crate::{
-    ClientId, Intent, PersonId, Refusal, Rule, State, Timestamp, TransferId, WalletId,
+    ClientId, Intent, PersonId, Refusal, ErrorCode, State, Timestamp, TransferId, WalletId,
     cancellation,
     charter::Role,
     policy::{Case, Facts, Label, Policy, PolicyDecision, Valuation},
@@ -51,7 +51,7 @@ fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     let reason = format!(
         "{MAX_WAITING} transfers of client {client} wait for an approval: approve or cancel some first"
     );
-    Rule::CountLimit.refuse(reason)
+    ErrorCode::CountLimit.refuse(reason)
 }
 
 /// Requests a transfer. `refills` is the wallet of ours that gets it, if the server asks.
@@ -67,7 +67,7 @@ pub(super) fn record_request(
     let client = state.claim(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
-        return Rule::InternalMove.refuse("a refill can't call a contract");
+        return ErrorCode::InternalMove.refuse("a refill can't call a contract");
     }
     calls::check_request(state, intent)?;
     check_token(&charter.policy, intent)?;
@@ -78,7 +78,7 @@ pub(super) fn record_request(
     check_payment_request(state, intent, now)?;
     own_node::check_payment(state, intent)?;
     if intent.fee_cap.is_zero() {
-        return Rule::FeeCap.refuse("the fee cap is 0, but every network takes a fee");
+        return ErrorCode::FeeCap.refuse("the fee cap is 0, but every network takes a fee");
     }
     // Something must arrive even if the network takes the highest fee.
     intent.amount_after_fee(intent.fee_cap)?;
@@ -131,7 +131,7 @@ pub(super) fn transfer_subject(
     let is_anybody = listed.is_some_and(|destination| destination.address.is_any());
     let label = if is_anybody { own_at_successor().or(label) } else { label };
     let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
-        Refusal::new(Rule::DestinationAllowlist, "the destination is not on the allowlist")
+        Refusal::new(ErrorCode::DestinationAllowlist, "the destination is not on the allowlist")
     })?;
     let listed_since = charter
         .destinations_since
@@ -158,7 +158,7 @@ fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Resul
     }
     if !intent.is_on(holding.network) {
         let reason = format!("wallet {} is on {}", intent.wallet, holding.network);
-        return Rule::WalletState.refuse(reason);
+        return ErrorCode::WalletState.refuse(reason);
     }
     Ok(())
 }
@@ -172,7 +172,7 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
         }
         if own_node::is_node(&intent.destination) {
             let reason = "a node is paid by an invoice: without one, this would open a channel";
-            return Rule::PaymentRequest.refuse(reason);
+            return ErrorCode::PaymentRequest.refuse(reason);
         }
         let policy = state.policy()?;
         let listed = policy.listed(intent.network, &intent.destination);
@@ -181,18 +181,18 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
         }
         let reason = "everybody can be paid by an invoice: other destinations must be on the allowlist \
                        themselves";
-        return Rule::DestinationAllowlist.refuse(reason);
+        return ErrorCode::DestinationAllowlist.refuse(reason);
     };
     request.check(intent.network, now)?;
     if let Some(other) = state.payment_requests.get(&request.id) {
         let reason = format!(
             "transfer {other} pays this invoice already: ask the payee for a new one to pay again"
         );
-        return Rule::PaymentRequest.refuse(reason);
+        return ErrorCode::PaymentRequest.refuse(reason);
     }
     if intent.includes_fee {
         let reason = "an invoice names what arrives, so the fee can't come out of the amount";
-        return Rule::PaymentRequest.refuse(reason);
+        return ErrorCode::PaymentRequest.refuse(reason);
     }
     Ok(())
 }
@@ -203,7 +203,7 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let to = intent.destination.as_str();
     if intent.call.is_none() && contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
         let reason = "the destination is the token's own contract, where tokens are lost";
-        return Rule::DestinationRejects.refuse(reason);
+        return ErrorCode::DestinationRejects.refuse(reason);
     }
     Ok(())
 }
@@ -222,17 +222,17 @@ fn check_fees_from(
         if fees_from == intent.account {
             return Ok(());
         }
-        return Rule::FeesFrom.refuse("native coins and their fee must come from the same account");
+        return ErrorCode::FeesFrom.refuse("native coins and their fee must come from the same account");
     }
     let claim = state.claim(fees_from)?;
     if claim.asset != network.native_asset() {
-        return Rule::FeesFrom.refuse(format!("fees on {network} are not paid in {}", claim.asset));
+        return ErrorCode::FeesFrom.refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
     let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fees_from);
     if claim.client == client || is_upkeep {
         return Ok(());
     }
-    Rule::FeesFrom.refuse(format!(
+    ErrorCode::FeesFrom.refuse(format!(
         "account {fees_from} belongs to another client: use one of the same client, or the one \
          that the policy names for the upkeep of {network}"
     ))
@@ -293,7 +293,7 @@ fn judged_again<'a>(
     request: &'a TransferRequest,
 ) -> Result<JudgedRequest<'a>, Refusal> {
     let (Some(maker), Some(client), Some(at)) = (request.maker, request.client, request.at) else {
-        return Rule::InternalMove.refuse("the policy has no rules for internal moves");
+        return ErrorCode::InternalMove.refuse("the policy has no rules for internal moves");
     };
     let refills = refilled_wallet(request);
     Ok(JudgedRequest { intent, refills, maker, client, at, priced: request.priced.as_ref() })

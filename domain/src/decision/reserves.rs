@@ -4,7 +4,7 @@
 
 use super::{Decided, ask, observers};
 use crate::{
-    PersonId, ProposalId, Rule, State, Stream, Timestamp,
+    PersonId, ProposalId, ErrorCode, State, Stream, Timestamp,
     charter::Role,
     observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
@@ -19,7 +19,7 @@ pub(super) fn record(state: &State, command: Command) -> Decided {
 pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Decided {
     if state.reserves.owed().is_empty() {
         let reason = "no client is owed anything, so there is nothing to prove";
-        return Rule::ReservesState.refuse(reason);
+        return ErrorCode::ReservesState.refuse(reason);
     }
     record(state, Command::Open(proposal))
 }
@@ -27,12 +27,12 @@ pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Decided {
 pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Decided {
     let Some(every_s) = state.policy()?.reserves_every_s else {
         let reason = "the policy has no schedule for proofs of reserves: ask its quorum";
-        return Rule::ReservesState.refuse(reason);
+        return ErrorCode::ReservesState.refuse(reason);
     };
     match state.reserves.due_at(every_s) {
         Some(due) if due <= now => open(state, None),
-        Some(due) => Rule::ReservesState.refuse(format!("the next epoch is due at {due}")),
-        None => Rule::ReservesState.refuse("an epoch is open already"),
+        Some(due) => ErrorCode::ReservesState.refuse(format!("the next epoch is due at {due}")),
+        None => ErrorCode::ReservesState.refuse("an epoch is open already"),
     }
 }
 

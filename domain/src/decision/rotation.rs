@@ -1,7 +1,7 @@
 //! The end of a rotation. `proposal/kinds/rotate.rs` begins it, and sweeps empty the wallet.
 
 use super::Decided;
-use crate::{Rule, State, WalletId, key};
+use crate::{ErrorCode, State, WalletId, key};
 
 /// Retires the key of a rotated wallet that holds nothing worth a sweep.
 pub(super) fn retire(state: &State, id: WalletId) -> Decided {
@@ -10,10 +10,10 @@ pub(super) fn retire(state: &State, id: WalletId) -> Decided {
     let tokens = &state.policy()?.tokens;
     let mut assets = holding.tokens().into_iter().chain([holding.network.native_asset()]);
     if assets.any(|asset| holding.left_behind(asset, tokens).is_none()) {
-        return Rule::InternalMove.refuse("the wallet still holds something that is worth a sweep");
+        return ErrorCode::InternalMove.refuse("the wallet still holds something that is worth a sweep");
     }
     if state.transfers_from(id).next().is_some() || holding.funds.has_reservations() {
-        return Rule::InternalMove.refuse("a transfer out of the wallet isn't over yet");
+        return ErrorCode::InternalMove.refuse("a transfer out of the wallet isn't over yet");
     }
     state.ask_key(holding.key, key::Command::Retire)
 }

@@ -2,7 +2,7 @@
 
 use super::{Decided, labels};
 use crate::{
-    Bytes, ProposalId, Refusal, Rule, SignerId, State, Timestamp,
+    Bytes, ProposalId, Refusal, ErrorCode, SignerId, State, Timestamp,
     charter::{Enrolment, Role},
     labels::{LabelChanged, Labelled},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
@@ -19,7 +19,7 @@ pub fn check_trusted<'a>(
     match signers.into_iter().find(quarantined) {
         None => Ok(()),
         Some(signer) => {
-            Rule::SignerQuarantined.refuse(format!("an officer quarantined signer {signer}"))
+            ErrorCode::SignerQuarantined.refuse(format!("an officer quarantined signer {signer}"))
         }
     }
 }
@@ -43,7 +43,7 @@ pub fn check_programs<'a>(
             ),
             None => format!("signer {id} has not said yet which program it runs"),
         };
-        return Rule::ProgramNotAdmitted.refuse(reason);
+        return ErrorCode::ProgramNotAdmitted.refuse(reason);
     }
     Ok(())
 }
@@ -53,12 +53,12 @@ pub(super) fn reach(state: &State, id: SignerId, report: ProgramReport, now: Tim
     let charter = state.charter.in_force()?;
     if charter.is_offline(id) {
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
-        return Rule::SignerState.refuse(reason);
+        return ErrorCode::SignerState.refuse(reason);
     }
     let text = statement::program(charter.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
         let reason = format!("signer {id} did not sign this report for this log");
-        return Rule::ReportInvalid.refuse(reason);
+        return ErrorCode::ReportInvalid.refuse(reason);
     }
     report.check(now)?;
     state.ask_signer(id, Command::Reach(report))
@@ -84,7 +84,7 @@ pub(super) fn check_enrolled<'a>(
 
 fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
     let unknown =
-        || Refusal::new(Rule::SignerState, format!("signer {signer} is not in the charter"));
+        || Refusal::new(ErrorCode::SignerState, format!("signer {signer} is not in the charter"));
     state.charter.in_force()?.signers.get(&signer).ok_or_else(unknown)
 }
 
@@ -100,15 +100,15 @@ pub(super) fn visit(state: &State, visited: Visited) -> Decided {
     let charter = state.charter.in_force()?;
     let id = visited.signer;
     if !charter.is_offline(id) {
-        return Rule::VisitInvalid.refuse(format!("{id} is not an offline signer"));
+        return ErrorCode::VisitInvalid.refuse(format!("{id} is not an offline signer"));
     }
     if visited.custodians.len() < CUSTODIANS {
         let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
-        return Rule::VisitInvalid.refuse(reason);
+        return ErrorCode::VisitInvalid.refuse(reason);
     }
     let text = statement::visit(charter.log, &visited);
     if !has_signed(state, id, &text, &visited.signature)? {
-        return Rule::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
+        return ErrorCode::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
     }
     state.ask_signer(id, Command::Visit(visited))
 }

@@ -8,7 +8,7 @@ use super::{
     payment::{charge, check_attempt, fulfil, release, void},
 };
 use crate::{
-    Amount, FundsModel, ProposalId, Refusal, Rule, State, Timestamp, TransferId, Txid, WalletId,
+    Amount, FundsModel, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId, Txid, WalletId,
     transfer::{
         self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
     },
@@ -32,17 +32,17 @@ pub(super) fn authorise_return(
     let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_programs(state, &returned.attempt.signers)?;
     if !holding.funds.is_reserved(id) {
-        return Rule::WalletReserved.refuse("nothing is set aside for this transfer");
+        return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     if matches!(returned.returns, ReturnPurpose::Child { .. })
         && !holding.network.funds().has_utxos()
     {
         let reason = "on this network a transaction has no change that a child could spend";
-        return Rule::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState.refuse(reason);
     }
     if matches!(holding.network.funds(), FundsModel::Expiring | FundsModel::Pooled) {
         let reason = "on this network nothing cancels a transaction: wait until it has expired";
-        return Rule::AttemptState.refuse(reason);
+        return ErrorCode::AttemptState.refuse(reason);
     }
     let attempts = transfer.attempts();
     let cancellation_cap =
@@ -66,7 +66,7 @@ pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     if holding.funds.leaves_gap(id) {
         let reason =
             "later transfers wait for its account nonce, so cancel it on its chain instead";
-        return Rule::NonceGap.refuse(reason);
+        return ErrorCode::NonceGap.refuse(reason);
     }
     Ok(())
 }
@@ -102,7 +102,7 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> Decided {
     let transfer = state.transfer(id);
     if !matches!(request.intent.network().funds(), FundsModel::Expiring | FundsModel::Pooled) {
         let reason = "on this network a transfer ends only if its transactions are cancelled";
-        return Rule::TransferState.refuse(reason);
+        return ErrorCode::TransferState.refuse(reason);
     }
     let events = state.ask_transfer(id, transfer::Command::Lapse(lapsed))?;
     observers::check_unpaid(state, transfer)?;
@@ -128,13 +128,13 @@ pub(super) fn add_change(
     let add = |coin: Coin| {
         if transaction != Some(&coin.outpoint.txid) {
             let reason = "change must be an output of the transfer's own transaction";
-            return Rule::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reason);
         }
         // The wallet knows only what it had before this decision. If a reorganisation had removed a
         // UTXO that was reserved, the second one would be free for another transfer.
         if !outpoints.insert(coin.outpoint.clone()) {
             let reason = format!("the change has the UTXO {} twice", coin.outpoint);
-            return Rule::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reason);
         }
         state.ask_wallet(id, wallet::Command::AddCoin(coin))
     };

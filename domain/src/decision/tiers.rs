@@ -2,7 +2,7 @@
 //! refused if it would make any wallet warmer than its tier says.
 
 use crate::{
-    FundsModel, Network, Refusal, Rule, SignerId, State,
+    FundsModel, Network, Refusal, ErrorCode, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, CeremonyPlan, Protocol},
     wallet::{Holders, Holding, Tier},
@@ -62,7 +62,7 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
         "a wallet on {network} can't be cold: its transactions expire before custodians have \
          visited the offline signers. Use a warm wallet with limits"
     );
-    Rule::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reason)
 }
 
 /// Refuses offline signers where nothing but a signer's own clock keeps a payment from being made twice. An offline
@@ -80,7 +80,7 @@ pub(super) fn check_clocks(
         "signer {signer} is offline, and on {network} only a signer's clock keeps a payment from \
          being made twice: use a key that only connected signers hold"
     );
-    Rule::WalletTier.refuse(reason)
+    ErrorCode::WalletTier.refuse(reason)
 }
 
 /// Refuses offline signers in protocols that need more than one visit for each signature, and for
@@ -97,7 +97,7 @@ pub(super) fn check_participants<'a>(
                  in an HSM",
                 protocol.name()
             );
-            Rule::CeremonyPlan.refuse(reason)
+            ErrorCode::CeremonyPlan.refuse(reason)
         }
         Some(_) | None => Ok(()),
     }
@@ -123,7 +123,7 @@ pub(super) fn check_witnesses(
         "the key could never sign: {needed} witnesses would have to cosign the log, and it has \
          {witnesses}. Add outside witnesses, or make fewer participants connected"
     );
-    Rule::CeremonyPlan.refuse(reason)
+    ErrorCode::CeremonyPlan.refuse(reason)
 }
 
 #[cfg(test)]

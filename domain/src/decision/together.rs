@@ -9,7 +9,7 @@ use super::{
     proposal::{can_answer, proposal_context, record_answer},
 };
 use crate::{
-    Event, PersonId, ProposalId, Refusal, Rule, State, Timestamp,
+    Event, PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp,
     proposal::{ApprovedProposal, BookedSums, Booking, Opened, Subject},
     statement::{self, ListedProposal, SignedAnswer, Verified},
 };
@@ -25,7 +25,7 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     if !matches!(opened.subject, Subject::Transfer(_))
         && !matches!(&opened.subject, Subject::Book(booking) if is_short(booking))
     {
-        return Rule::ProposalKind.refuse(format!(
+        return ErrorCode::ProposalKind.refuse(format!(
             "only transfers, and bookings of up to {} accounts, can be approved together: answer it alone",
             Booking::MAX_LISTED
         ));
@@ -53,14 +53,14 @@ pub fn statement_together(
     if !(1..=MAX_TOGETHER).contains(&proposals.len()) {
         let count = proposals.len();
         let reason = format!("the list has {count} proposals: name 1 to {MAX_TOGETHER}");
-        return Rule::CountLimit.refuse(reason);
+        return ErrorCode::CountLimit.refuse(reason);
     }
     let mut seen = BTreeSet::new();
     let mut list = Vec::new();
     for &id in proposals {
         // All approvals are decided on the same state, so the second one wouldn't know of the first.
         if !seen.insert(id) {
-            return Rule::AlreadyAnswered.refuse(format!("the list names proposal {id} twice"));
+            return ErrorCode::AlreadyAnswered.refuse(format!("the list names proposal {id} twice"));
         }
         list.push(listed(state, id).map_err(|Refusal { rule, reason }| {
             let advice = "Nothing is approved: sign the list again without it";
@@ -115,6 +115,6 @@ pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timest
     };
     check().err().unwrap_or_else(|| {
         let reason = "it didn't fit the balances before the list, but does now: approve it again";
-        Refusal::new(Rule::BookingInvalid, reason)
+        Refusal::new(ErrorCode::BookingInvalid, reason)
     })
 }

@@ -2,7 +2,7 @@
 
 use super::{Decided, Events, own_node, tiers};
 use crate::{
-    Address, AddressPath, Branch, PersonId, Refusal, Rule, SignatureKind, State, WalletId,
+    Address, AddressPath, Branch, PersonId, Refusal, ErrorCode, SignatureKind, State, WalletId,
     charter::Role,
     key::{self, Custody, Protocol},
     wallet::{self, AddressDerived, Created, DerivedAddress, Holding},
@@ -35,7 +35,7 @@ pub(super) fn create_wallet(
     let protocol = active.plan.protocol;
     if signs_for(protocol) != Some(network.signs()) {
         let reason = format!("a {} key can't sign for {network}", protocol.name());
-        return Rule::WalletState.refuse(reason);
+        return ErrorCode::WalletState.refuse(reason);
     }
     tiers::check_network(network, tier)?;
     tiers::check_clocks(charter, network, &active.all_signers())?;
@@ -69,7 +69,7 @@ pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerive
         if claim.asset != holding.network.native_asset() {
             let reason =
                 format!("the account is in {}, the wallet on {}", claim.asset, holding.network);
-            return Rule::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reason);
         }
     }
     let requested = DerivedAddress { path: derived.path, account: derived.account };
@@ -89,14 +89,14 @@ pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerive
         }
         let reason = "this wallet has only one address, and it belongs to another account: create \
                        another wallet, with its own key";
-        return Rule::WalletSingleAddress.refuse(reason);
+        return ErrorCode::WalletSingleAddress.refuse(reason);
     }
     state.ask_wallet(id, wallet::Command::Derive(derived))
 }
 
 pub(super) fn path_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
     let unknown =
-        || Refusal::new(Rule::AddressState, format!("{address} is no address of the wallet"));
+        || Refusal::new(ErrorCode::AddressState, format!("{address} is no address of the wallet"));
     Ok(holding.addresses.get(address).ok_or_else(unknown)?.path)
 }
 

@@ -5,7 +5,7 @@
 //! the server can report another one, it must report the reorganisation that removed the first.
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ProposalId, Refusal, Rule,
+    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ProposalId, Refusal, ErrorCode,
     Timestamp, WalletId, event::events, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -117,7 +117,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     let reason = format!("the name of a place or a block can have at most {MAX_NAME_BYTES} bytes");
-    Rule::DepositState.refuse(reason)
+    ErrorCode::DepositState.refuse(reason)
 }
 
 impl DepositSeen {
@@ -125,7 +125,7 @@ impl DepositSeen {
         check_name(&self.place)?;
         if self.senders.as_ref().is_some_and(|senders| senders.len() > MAX_SENDERS) {
             let reason = format!("a deposit names at most {MAX_SENDERS} senders: leave them out");
-            return Rule::DepositState.refuse(reason);
+            return ErrorCode::DepositState.refuse(reason);
         }
         check_name(self.block.hash.as_str())
     }
@@ -264,7 +264,7 @@ impl Aggregate for Deposit {
                     let reason = format!(
                         "the deposit has {confirmations} confirmations, and needs {required}"
                     );
-                    return Rule::DepositState.refuse(reason);
+                    return ErrorCode::DepositState.refuse(reason);
                 }
                 Ok(vec![if is_cleared {
                     Credited { confirmations }.into()
@@ -287,7 +287,7 @@ impl Aggregate for Deposit {
                 Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
                 Command::Reorganise,
             ) => Ok(vec![Reorganised { block: seen.block.clone() }.into()]),
-            (state, _) => Rule::DepositState.refuse(format!("the deposit is {}", state.name())),
+            (state, _) => ErrorCode::DepositState.refuse(format!("the deposit is {}", state.name())),
         }
     }
 

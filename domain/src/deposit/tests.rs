@@ -47,30 +47,30 @@ fn a_deposit_with_too_long_names_is_refused() {
     let place = DepositSeen { place: long.clone(), ..seen(1) };
     let block = DepositSeen { block: BlockRef { height: 1, hash: long.into() }, ..seen(1) };
     for long in [place, block] {
-        given::<Deposit>([]).when(Command::See(long)).then_refused(Rule::DepositState);
+        given::<Deposit>([]).when(Command::See(long)).then_refused(ErrorCode::DepositState);
     }
 }
 
 #[test]
 fn a_deposit_is_in_one_block_at_a_time() {
     for history in [vec![seen(1).into()], vec![seen(1).into(), credited()]] {
-        given::<Deposit>(history).when(Command::See(seen(2))).then_refused(Rule::DepositState);
+        given::<Deposit>(history).when(Command::See(seen(2))).then_refused(ErrorCode::DepositState);
     }
 }
 
 #[test]
 fn a_deposit_is_credited_once_it_has_enough_confirmations() {
-    given::<Deposit>([]).when(credit(3)).then_refused(Rule::DepositState);
-    given::<Deposit>([seen(1).into()]).when(credit(2)).then_refused(Rule::DepositState);
+    given::<Deposit>([]).when(credit(3)).then_refused(ErrorCode::DepositState);
+    given::<Deposit>([seen(1).into()]).when(credit(2)).then_refused(ErrorCode::DepositState);
     given::<Deposit>([seen(1).into()]).when(credit(3)).then([credited()]);
-    given::<Deposit>([seen(1).into(), credited()]).when(credit(4)).then_refused(Rule::DepositState);
+    given::<Deposit>([seen(1).into(), credited()]).when(credit(4)).then_refused(ErrorCode::DepositState);
 }
 
 #[test]
 fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
     for (origin, matures) in [(Origin::Coinbase, 100), (Origin::PegOut, 6)] {
         let arrived = || DepositEvent::from(DepositSeen { origin, ..seen(1) });
-        given::<Deposit>([arrived()]).when(credit(matures - 1)).then_refused(Rule::DepositState);
+        given::<Deposit>([arrived()]).when(credit(matures - 1)).then_refused(ErrorCode::DepositState);
         let credited = Credited { confirmations: matures };
         given::<Deposit>([arrived()]).when(credit(matures)).then([credited.into()]);
     }
@@ -79,9 +79,9 @@ fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
 #[test]
 fn a_reorganised_deposit_is_not_credited_or_reorganised_again() {
     let history = [seen(1).into(), reorganised()];
-    given::<Deposit>(history.clone()).when(credit(9)).then_refused(Rule::DepositState);
-    given::<Deposit>(history).when(Command::Reorganise).then_refused(Rule::DepositState);
-    given::<Deposit>([]).when(Command::Reorganise).then_refused(Rule::DepositState);
+    given::<Deposit>(history.clone()).when(credit(9)).then_refused(ErrorCode::DepositState);
+    given::<Deposit>(history).when(Command::Reorganise).then_refused(ErrorCode::DepositState);
+    given::<Deposit>([]).when(Command::Reorganise).then_refused(ErrorCode::DepositState);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use crate::{
     Address, Aggregate, ClientId, Corrupt, FreezeId, Intent, Network, PersonId, ProposalId,
-    Refusal, Rule, Timestamp, WalletId, event::events,
+    Refusal, ErrorCode, Timestamp, WalletId, event::events,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,7 +112,7 @@ impl Freezes {
         match same.filter(is_own).nth(1) {
             None => Ok(()),
             Some(id) => {
-                Rule::FreezeState.refuse(format!("your freeze {id} stops {} already", set.scope))
+                ErrorCode::FreezeState.refuse(format!("your freeze {id} stops {} already", set.scope))
             }
         }
     }
@@ -140,7 +140,7 @@ impl Freezes {
             None => Ok(()),
             Some((scope, id)) => {
                 let reason = format!("freeze {id} covers {scope}: a quorum must lift it first");
-                Rule::Frozen.refuse(reason)
+                ErrorCode::Frozen.refuse(reason)
             }
         }
     }
@@ -180,7 +180,7 @@ impl std::fmt::Display for FreezeScope {
 pub(crate) fn check_reason(reason: &str) -> Result<(), Refusal> {
     if reason.trim().is_empty() || reason.len() > MAX_REASON {
         let expected = format!("give a reason of 1 to {MAX_REASON} bytes");
-        return Rule::ReasonMissing.refuse(expected);
+        return ErrorCode::ReasonMissing.refuse(expected);
     }
     Ok(())
 }
@@ -207,7 +207,7 @@ impl Aggregate for Freezes {
                         Ok(vec![set.into()])
                     }
                     Some(_) | None => {
-                        Rule::IdTaken.refuse("there is or was a freeze with this id already")
+                        ErrorCode::IdTaken.refuse("there is or was a freeze with this id already")
                     }
                 }
             }
@@ -215,7 +215,7 @@ impl Aggregate for Freezes {
                 if self.standing.contains_key(&freeze) {
                     return Ok(vec![Lifted { freeze, proposal }.into()]);
                 }
-                Rule::FreezeState.refuse(format!("freeze {freeze} is not in force"))
+                ErrorCode::FreezeState.refuse(format!("freeze {freeze} is not in force"))
             }
         }
     }

@@ -51,7 +51,7 @@ fn a_freeze_covers_its_wallet_client_destination_or_everything() {
     ] {
         let frozen = given::<Freezes>([]).when(Command::Set(set(1, scope.clone())));
         let frozen = frozen.then([set(1, scope).into()]);
-        assert_eq!(frozen.check(&intent(), CLIENT).unwrap_err().rule, Rule::Frozen);
+        assert_eq!(frozen.check(&intent(), CLIENT).unwrap_err().rule, ErrorCode::Frozen);
         let lifted = Lifted { freeze: freeze(1), proposal: PROPOSAL };
         let mut free = frozen;
         free.evolve(&lifted.into(), Timestamp::EPOCH).unwrap();
@@ -85,11 +85,11 @@ fn an_id_is_used_once_and_a_repeated_freeze_changes_nothing() {
     let first = || set(1, FreezeScope::Everything);
     given::<Freezes>([first().into()]).when(Command::Set(first())).then_nothing();
     let other = set(1, FreezeScope::Wallet(WALLET));
-    given::<Freezes>([first().into()]).when(Command::Set(other)).then_refused(Rule::IdTaken);
+    given::<Freezes>([first().into()]).when(Command::Set(other)).then_refused(ErrorCode::IdTaken);
     let lifted = Lifted { freeze: freeze(1), proposal: PROPOSAL };
     given::<Freezes>([first().into(), lifted.clone().into()])
         .when(Command::Set(first()))
-        .then_refused(Rule::IdTaken);
+        .then_refused(ErrorCode::IdTaken);
     given::<Freezes>([]).cannot_be_followed_by(lifted);
 }
 
@@ -100,7 +100,7 @@ fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
     let frozen = given::<Freezes>([everything(1).into()]);
     frozen.when(Command::Set(everything(2))).then([everything(2).into()]);
     let frozen = given::<Freezes>([everything(1).into(), everything(2).into()]);
-    frozen.when(Command::Set(everything(3))).then_refused(Rule::FreezeState);
+    frozen.when(Command::Set(everything(3))).then_refused(ErrorCode::FreezeState);
     let officer = PersonId(Uuid::from_u128(0x10));
     let of_another = Set { person: officer, ..everything(3) };
     let frozen = given::<Freezes>([everything(1).into(), everything(2).into()]);
@@ -112,7 +112,7 @@ fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
 fn a_freeze_is_lifted_only_while_it_is_in_force() {
     given::<Freezes>([])
         .when(Command::Lift { freeze: freeze(1), proposal: PROPOSAL })
-        .then_refused(Rule::FreezeState);
+        .then_refused(ErrorCode::FreezeState);
     let without_reason = Set { reason: " ".to_owned(), ..set(1, FreezeScope::Everything) };
-    given::<Freezes>([]).when(Command::Set(without_reason)).then_refused(Rule::ReasonMissing);
+    given::<Freezes>([]).when(Command::Set(without_reason)).then_refused(ErrorCode::ReasonMissing);
 }

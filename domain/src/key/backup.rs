@@ -2,14 +2,14 @@
 //! it. The pieces themselves are on paper, and never in the log.
 
 use super::{ActiveKey, BackedUp, Custody, KeyEvent, Protocol, RecoveryDrilled};
-use crate::{Refusal, Rule, SignerId};
+use crate::{Refusal, ErrorCode, SignerId};
 use std::collections::BTreeSet;
 
 /// The most officers with a piece of one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::KeyBackup.refuse(reason)
+    ErrorCode::KeyBackup.refuse(reason)
 }
 
 /// The length of a compressed point of the protocol's curve, in bytes.

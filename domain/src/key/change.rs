@@ -10,7 +10,7 @@ use super::{
     EpochAdvanced, EpochConfirmed, KeyChange, KeyEvent, Protocol, RoundPublished,
     making::publish_round,
 };
-use crate::{Bytes, PersonId, ProposalId, Refusal, Rule, SignerId};
+use crate::{Bytes, PersonId, ProposalId, Refusal, ErrorCode, SignerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +64,7 @@ impl KeyChange {
     /// The holders after this change. Refuses a change that is impossible for this key. The caller
     /// checks whether signers are enrolled and trusted.
     pub fn holders_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
-        let refuse_plan = |reason: String| Rule::CeremonyPlan.refuse(reason);
+        let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
         if active.plan.protocol.custody() == Custody::Cosigners {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
                            wallet to one with other cosigners";
@@ -132,7 +132,7 @@ impl KeyChange {
             return Ok(());
         }
         let reason = format!("name exactly {threshold} different helpers that stay holders");
-        Rule::CeremonyPlan.refuse(reason)
+        ErrorCode::CeremonyPlan.refuse(reason)
     }
 
     /// Without helpers, the joining signer restores its share from a backup: that of the dropped
@@ -146,7 +146,7 @@ impl KeyChange {
         }
         let reason = "without helpers, the joining signer must replace a dropped one whose share \
                        of this epoch is backed up";
-        Rule::KeyBackup.refuse(reason)
+        ErrorCode::KeyBackup.refuse(reason)
     }
 }
 
@@ -155,17 +155,17 @@ impl ActiveKey {
     pub fn change_under_way(&self, epoch: u32) -> Result<&Change, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
-            _ => Rule::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
+            _ => ErrorCode::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
         }
     }
 
     fn current_change(&self) -> Result<&Change, Refusal> {
-        let none = || Refusal::new(Rule::KeyState, "no change of the key is under way");
+        let none = || Refusal::new(ErrorCode::KeyState, "no change of the key is under way");
         self.change.as_ref().ok_or_else(none)
     }
 
     fn next_epoch(&self) -> Result<u32, Refusal> {
-        let used_up = || Refusal::new(Rule::KeyState, "the key has used up all epochs");
+        let used_up = || Refusal::new(ErrorCode::KeyState, "the key has used up all epochs");
         self.epochs_asked.checked_add(1).ok_or_else(used_up)
     }
 
@@ -173,7 +173,7 @@ impl ActiveKey {
         match command {
             ChangeCommand::Request { change, proposal, maker } => {
                 if self.change.is_some() {
-                    return Rule::KeyState.refuse("another change of the key is under way");
+                    return ErrorCode::KeyState.refuse("another change of the key is under way");
                 }
                 change.holders_after(self)?;
                 let epoch = self.next_epoch()?;
@@ -189,10 +189,10 @@ impl ActiveKey {
                 if change.retries >= MAX_RETRIES {
                     let reason =
                         format!("the change was tried {MAX_RETRIES} times: ask a quorum again");
-                    return Rule::KeyState.refuse(reason);
+                    return ErrorCode::KeyState.refuse(reason);
                 }
                 if helpers.is_empty() != change.request.helpers.is_empty() {
-                    return Rule::CeremonyPlan.refuse(
+                    return ErrorCode::CeremonyPlan.refuse(
                         "the quorum approved another source for the joining signer's share: \
                          helpers or a backup",
                     );
@@ -296,7 +296,7 @@ impl Change {
         if self.index_of(signer).is_some() {
             return Ok(());
         }
-        Rule::SignerState.refuse(format!("signer {signer} has no part in this change"))
+        ErrorCode::SignerState.refuse(format!("signer {signer} has no part in this change"))
     }
 
     fn confirm(
@@ -309,7 +309,7 @@ impl Change {
         if confirmed.public_key != *public_key || !self.confirmed.values().all(same) {
             let reason =
                 format!("signer {} confirms other shares than the others", confirmed.signer);
-            return Rule::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement.refuse(reason);
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

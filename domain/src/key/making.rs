@@ -4,7 +4,7 @@
 use super::{
     Activated, ActiveKey, Ceremony, Confirmed, Custody, KeyEvent, MAX_ROUNDS, Proof, RoundPublished,
 };
-use crate::{Bytes, Refusal, Rule, SignerId};
+use crate::{Bytes, Refusal, ErrorCode, SignerId};
 use std::collections::BTreeMap;
 
 impl ActiveKey {
@@ -50,14 +50,14 @@ pub(super) fn publish_round(
         None => false,
     };
     if !is_due {
-        return Rule::CeremonyDisagreement.refuse(format!("round {} is not due", published.round));
+        return ErrorCode::CeremonyDisagreement.refuse(format!("round {} is not due", published.round));
     }
     let round = rounds.get(&published.round);
     match round.and_then(|round| round.get(&published.signer)) {
         None => Ok(vec![published.into()]),
         // After a crash, the server may send the same message again.
         Some(package) if *package == published.package => Ok(Vec::new()),
-        Some(_) => Rule::CeremonyDisagreement.refuse(format!(
+        Some(_) => ErrorCode::CeremonyDisagreement.refuse(format!(
             "signer {} already published another message in this round",
             published.signer
         )),
@@ -69,7 +69,7 @@ impl Ceremony {
         if self.plan.participants.contains(&signer) {
             Ok(())
         } else {
-            Rule::SignerState.refuse(format!("signer {signer} does not take part in this ceremony"))
+            ErrorCode::SignerState.refuse(format!("signer {signer} does not take part in this ceremony"))
         }
     }
 
@@ -80,7 +80,7 @@ impl Ceremony {
         self.check_participant(published.signer)?;
         if published.epoch != 1 {
             let reason = format!("a ceremony makes epoch 1, not {}", published.epoch);
-            return Rule::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement.refuse(reason);
         }
         publish_round(&self.rounds, self.plan.participants.len(), published)
     }
@@ -93,7 +93,7 @@ impl Ceremony {
                 if *maker != signer && !self.confirmed.contains_key(maker) =>
             {
                 let reason = format!("signer {maker} makes the key, and must confirm it first");
-                Rule::CeremonyDisagreement.refuse(reason)
+                ErrorCode::CeremonyDisagreement.refuse(reason)
             }
             (Custody::Whole | Custody::Shares | Custody::Cosigners, _) => Ok(()),
         }
@@ -109,7 +109,7 @@ impl Ceremony {
         if !self.confirmed.values().all(same) {
             let reason =
                 format!("signer {} confirms another key than the others", confirmed.signer);
-            return Rule::CeremonyDisagreement.refuse(reason);
+            return ErrorCode::CeremonyDisagreement.refuse(reason);
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

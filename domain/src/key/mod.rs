@@ -17,7 +17,7 @@ pub use event::*;
 pub use protocol::{Custody, Protocol};
 
 use crate::{
-    Aggregate, Bytes, Corrupt, ProposalId, Refusal, Rule, SignerId, Timestamp, WalletId,
+    Aggregate, Bytes, Corrupt, ProposalId, Refusal, ErrorCode, SignerId, Timestamp, WalletId,
     freeze::check_reason,
 };
 use serde::{Deserialize, Serialize};
@@ -164,9 +164,9 @@ impl Key {
     /// Refuses because the key's state doesn't allow the command.
     pub(crate) fn not_now<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
-            return Rule::KeyState.refuse("there is no such key");
+            return ErrorCode::KeyState.refuse("there is no such key");
         }
-        Rule::KeyState.refuse(format!("the key is {}", self.name()))
+        ErrorCode::KeyState.refuse(format!("the key is {}", self.name()))
     }
 }
 
@@ -183,7 +183,7 @@ impl Aggregate for Key {
                 Ok(vec![CeremonyRequested { plan, cosigners, proposal, maker }.into()])
             }
             (_, Command::Request { .. }) => {
-                Rule::IdTaken.refuse("there is a key with this id already")
+                ErrorCode::IdTaken.refuse("there is a key with this id already")
             }
             (Self::Requested(_), Command::Approve) => Ok(vec![CeremonyApproved {}.into()]),
             (Self::Ceremony(ceremony), Command::PublishRound(published)) => {
@@ -212,7 +212,7 @@ impl Aggregate for Key {
             }
             (Self::Active(ActiveKey { wallet: Some(wallet), .. }), Command::Assign(_)) => {
                 let reason = format!("the key already signs for wallet {wallet}: use another key");
-                Rule::KeyState.refuse(reason)
+                ErrorCode::KeyState.refuse(reason)
             }
             (Self::Active(active), Command::Assign(assigned)) => {
                 active.check_proven()?;

@@ -1,7 +1,7 @@
 //! Checks whether a ceremony can be carried out. The quorum decides whether it may be.
 
 use super::{CeremonyPlan, Cosigner, Custody};
-use crate::{Refusal, Rule, SignerId};
+use crate::{Refusal, ErrorCode, SignerId};
 use std::collections::BTreeSet;
 
 /// The longest key expression (BIP 380). An extended key has 111 bytes, and its origin has ten steps at most.
@@ -13,23 +13,23 @@ impl CeremonyPlan {
         let holders = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
         if distinct.len() != holders {
-            return Rule::CeremonyPlan.refuse("a signer is named twice");
+            return ErrorCode::CeremonyPlan.refuse("a signer is named twice");
         }
         let threshold = usize::from(self.threshold);
         match self.protocol.custody() {
             Custody::Shares if threshold < 2 || threshold > holders || holders > 10 => {
-                Rule::CeremonyPlan.refuse(format!(
+                ErrorCode::CeremonyPlan.refuse(format!(
                     "a key in shares needs 2 to 10 holders, at least 2 of whom sign; this is \
                      {threshold} of {holders}"
                 ))
             }
-            Custody::Whole if threshold != 1 || holders == 0 || holders > 10 => Rule::CeremonyPlan
+            Custody::Whole if threshold != 1 || holders == 0 || holders > 10 => ErrorCode::CeremonyPlan
                 .refuse(format!(
                     "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
                  {holders}"
                 )),
             Custody::Shares | Custody::Whole if !cosigners.is_empty() => {
-                Rule::CeremonyPlan.refuse("only a multisig key has cosigners besides its holders")
+                ErrorCode::CeremonyPlan.refuse("only a multisig key has cosigners besides its holders")
             }
             Custody::Cosigners => self.check_cosigners(cosigners),
             Custody::Shares | Custody::Whole => Ok(()),
@@ -42,10 +42,10 @@ impl CeremonyPlan {
         let threshold = usize::from(self.threshold);
         let total = self.participants.len().saturating_add(cosigners.len());
         if self.participants.is_empty() {
-            return Rule::CeremonyPlan.refuse("a multisig key needs one signer at least");
+            return ErrorCode::CeremonyPlan.refuse("a multisig key needs one signer at least");
         }
         if !(3..=10).contains(&total) || threshold < 2 || threshold >= total {
-            return Rule::CeremonyPlan.refuse(format!(
+            return ErrorCode::CeremonyPlan.refuse(format!(
                 "a multisig key has 3 to 10 cosigners, at least 2 and not all of whom sign; this \
                  is {threshold} of {total}"
             ));
@@ -53,16 +53,16 @@ impl CeremonyPlan {
         let names: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.name).collect();
         let keys: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.key).collect();
         if names.len() != cosigners.len() || keys.len() != cosigners.len() {
-            return Rule::CeremonyPlan.refuse("two cosigners have the same name or the same key");
+            return ErrorCode::CeremonyPlan.refuse("two cosigners have the same name or the same key");
         }
         if let Some(cosigner) = cosigners.iter().find(|cosigner| !cosigner.name.is_id()) {
             let name = &cosigner.name;
-            return Rule::CeremonyPlan.refuse(format!(
+            return ErrorCode::CeremonyPlan.refuse(format!(
                 "the cosigner's name `{name}` must have 1 to 40 of a-z, 0-9 and -"
             ));
         }
         match cosigners.iter().find(|cosigner| cosigner.key.len() > MAX_EXPRESSION_BYTES) {
-            Some(long) => Rule::CeremonyPlan.refuse(format!(
+            Some(long) => ErrorCode::CeremonyPlan.refuse(format!(
                 "the key of cosigner {} is not a key expression: it is too long",
                 long.name
             )),

@@ -3,7 +3,7 @@
 //! again. The caller has verified the signatures, and auditors verify them again.
 
 use super::{ActiveKey, CosignerProven, Custody, KeyEvent, Proof, Proven};
-use crate::{Bytes, Refusal, Rule};
+use crate::{Bytes, Refusal, ErrorCode};
 
 impl ActiveKey {
     /// What a spend proof calls the key: its public key. A multisig key has none of its own, so its
@@ -20,7 +20,7 @@ impl ActiveKey {
         match self.proof {
             Proof::Given { .. } => Ok(()),
             Proof::Awaited => {
-                Rule::KeyUnproven.refuse("the key has not shown yet that it can sign")
+                ErrorCode::KeyUnproven.refuse("the key has not shown yet that it can sign")
             }
         }
     }
@@ -38,17 +38,17 @@ impl ActiveKey {
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
         if self.plan.protocol.custody() != Custody::Cosigners {
             let reason = "the key has no cosigners: its holders sign one proof together";
-            return Rule::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reason);
         }
         let places = self.required_signatures();
         if !(1..=places).contains(&usize::from(proven.place)) {
-            return Rule::KeyUnproven.refuse(format!(
+            return ErrorCode::KeyUnproven.refuse(format!(
                 "the key has cosigners at places 1 to {places}, but not at {}",
                 proven.place
             ));
         }
         if !matches!(proven.signature.as_slice().len(), 64 | 65) {
-            return Rule::KeyUnproven.refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
+            return ErrorCode::KeyUnproven.refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
         }
         self.check_epoch(proven.epoch)?;
         if self.parts.contains_key(&proven.place) || matches!(self.proof, Proof::Given { .. }) {
@@ -62,7 +62,7 @@ impl ActiveKey {
         if proven.signatures.len() != required {
             let reason =
                 format!("the proof needs {required} signatures, not {}", proven.signatures.len());
-            return Rule::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reason);
         }
         // The proof repeats the signatures that were verified and recorded one by one.
         if self.plan.protocol.custody() == Custody::Cosigners
@@ -70,7 +70,7 @@ impl ActiveKey {
         {
             let reason =
                 "the proof must repeat what each cosigner signed, in the descriptor's order";
-            return Rule::KeyUnproven.refuse(reason);
+            return ErrorCode::KeyUnproven.refuse(reason);
         }
         self.check_epoch(proven.epoch)?;
         // After a crash, the server may send the same proof again.
@@ -82,6 +82,6 @@ impl ActiveKey {
         if epoch == self.epoch {
             return Ok(());
         }
-        Rule::KeyState.refuse(format!("the key is in epoch {}, not {epoch}", self.epoch))
+        ErrorCode::KeyState.refuse(format!("the key is in epoch {}, not {epoch}", self.epoch))
     }
 }

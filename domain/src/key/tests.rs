@@ -65,17 +65,17 @@ fn a_key_is_requested_once_with_a_plan_that_can_work() {
     let ask =
         |plan| Command::Request { request: request(plan), maker: PersonId(Uuid::from_u128(7)) };
     given::<Key>([]).when(ask(plan())).then([requested()]);
-    given::<Key>([requested()]).when(ask(plan())).then_refused(Rule::IdTaken);
+    given::<Key>([requested()]).when(ask(plan())).then_refused(ErrorCode::IdTaken);
     given::<Key>([])
         .when(ask(CeremonyPlan { threshold: 3, ..plan() }))
-        .then_refused(Rule::CeremonyPlan);
+        .then_refused(ErrorCode::CeremonyPlan);
 }
 
 #[test]
 fn a_key_is_approved_once() {
     given::<Key>([requested()]).when(Command::Approve).then([approved()]);
-    given::<Key>([]).when(Command::Approve).then_refused(Rule::KeyState);
-    given::<Key>([requested(), approved()]).when(Command::Approve).then_refused(Rule::KeyState);
+    given::<Key>([]).when(Command::Approve).then_refused(ErrorCode::KeyState);
+    given::<Key>([requested(), approved()]).when(Command::Approve).then_refused(ErrorCode::KeyState);
 }
 
 #[test]
@@ -84,18 +84,18 @@ fn a_key_is_active_once_all_participants_have_confirmed_it() {
     let history = [requested(), approved(), confirmed(1, 2).into()];
     given::<Key>(history.clone()).when(confirm(2, 2)).then([confirmed(2, 2).into(), activated()]);
     given::<Key>(history.clone()).when(confirm(1, 2)).then_nothing();
-    given::<Key>(history.clone()).when(confirm(2, 3)).then_refused(Rule::CeremonyDisagreement);
-    given::<Key>(history).when(confirm(3, 2)).then_refused(Rule::SignerState);
-    given::<Key>([requested()]).when(confirm(1, 2)).then_refused(Rule::KeyState);
+    given::<Key>(history.clone()).when(confirm(2, 3)).then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history).when(confirm(3, 2)).then_refused(ErrorCode::SignerState);
+    given::<Key>([requested()]).when(confirm(1, 2)).then_refused(ErrorCode::KeyState);
 }
 
 #[test]
 fn a_key_signs_for_one_wallet() {
     let assigned = |n| Assigned { wallet: WalletId(Uuid::from_u128(n)) };
-    given::<Key>([requested()]).when(Command::Assign(assigned(1))).then_refused(Rule::KeyState);
+    given::<Key>([requested()]).when(Command::Assign(assigned(1))).then_refused(ErrorCode::KeyState);
     let bound =
         given::<Key>(active()).when(Command::Assign(assigned(1))).then([assigned(1).into()]);
-    assert_eq!(bound.decide(Command::Assign(assigned(2))).map_err(|r| r.rule), Err(Rule::KeyState));
+    assert_eq!(bound.decide(Command::Assign(assigned(2))).map_err(|r| r.rule), Err(ErrorCode::KeyState));
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_quarantined_key_is_not_active() {
         .when(Command::Quarantine(quarantined.clone()))
         .then([quarantined.clone().into()]);
     assert!(key.active().is_err());
-    given::<Key>([requested()]).when(Command::Quarantine(quarantined)).then_refused(Rule::KeyState);
+    given::<Key>([requested()]).when(Command::Quarantine(quarantined)).then_refused(ErrorCode::KeyState);
 }
 
 #[test]
@@ -113,8 +113,8 @@ fn only_an_unfinished_ceremony_can_fail() {
     let failed = || KeyEvent::from(CeremonyFailed { reason: "gone".to_owned() });
     given::<Key>([requested()]).when(fail()).then([failed()]);
     given::<Key>([requested(), approved()]).when(fail()).then([failed()]);
-    given::<Key>(active()).when(fail()).then_refused(Rule::KeyState);
-    given::<Key>([requested(), failed()]).when(fail()).then_refused(Rule::KeyState);
+    given::<Key>(active()).when(fail()).then_refused(ErrorCode::KeyState);
+    given::<Key>([requested(), failed()]).when(fail()).then_refused(ErrorCode::KeyState);
 }
 
 #[test]
@@ -133,10 +133,10 @@ fn a_log_with_a_key_but_no_ceremony_is_damaged() {
 #[test]
 fn a_key_gets_a_wallet_only_after_it_has_shown_that_it_can_sign() {
     let assigned = || Command::Assign(Assigned { wallet: WalletId(Uuid::from_u128(1)) });
-    given::<Key>(unproven()).when(assigned()).then_refused(Rule::KeyUnproven);
-    given::<Key>(unproven()).when(Command::Prove(proof(2))).then_refused(Rule::KeyState);
+    given::<Key>(unproven()).when(assigned()).then_refused(ErrorCode::KeyUnproven);
+    given::<Key>(unproven()).when(Command::Prove(proof(2))).then_refused(ErrorCode::KeyState);
     let unsigned = Proven { epoch: 1, signatures: Vec::new() };
-    given::<Key>(unproven()).when(Command::Prove(unsigned)).then_refused(Rule::KeyUnproven);
+    given::<Key>(unproven()).when(Command::Prove(unsigned)).then_refused(ErrorCode::KeyUnproven);
     let proven = given::<Key>(unproven()).when(Command::Prove(proof(1))).then([proof(1).into()]);
     assert!(proven.decide(assigned()).is_ok());
     assert_eq!(proven.decide(Command::Prove(proof(1))), Ok(Vec::new()));
@@ -154,10 +154,10 @@ fn a_round_begins_after_all_have_published_the_one_before() {
     let history = [requested(), approved(), published(1, 1, 7).into()];
     given::<Key>(history.clone()).when(publish(2, 1, 8)).then([published(2, 1, 8).into()]);
     given::<Key>(history.clone()).when(publish(1, 1, 7)).then_nothing();
-    given::<Key>(history.clone()).when(publish(1, 1, 8)).then_refused(Rule::CeremonyDisagreement);
-    given::<Key>(history.clone()).when(publish(1, 2, 7)).then_refused(Rule::CeremonyDisagreement);
-    given::<Key>(history.clone()).when(publish(1, 0, 7)).then_refused(Rule::CeremonyDisagreement);
-    given::<Key>(history).when(publish(3, 1, 7)).then_refused(Rule::SignerState);
+    given::<Key>(history.clone()).when(publish(1, 1, 8)).then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history.clone()).when(publish(1, 2, 7)).then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history.clone()).when(publish(1, 0, 7)).then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history).when(publish(3, 1, 7)).then_refused(ErrorCode::SignerState);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_whole_key_has_1_to_10_holders_of_whom_any_one_signs() {
     assert_eq!(whole(1, 1).check(&[]), Ok(()));
     assert_eq!(whole(1, 2).check(&[]), Ok(()));
     for wrong in [whole(2, 2), whole(1, 0), whole(1, 11)] {
-        assert_eq!(wrong.check(&[]).map_err(|refusal| refusal.rule), Err(Rule::CeremonyPlan));
+        assert_eq!(wrong.check(&[]).map_err(|refusal| refusal.rule), Err(ErrorCode::CeremonyPlan));
     }
 }
 
@@ -187,12 +187,12 @@ fn the_first_participant_confirms_a_whole_key_before_the_others() {
     };
     let history = [request.into(), approved()];
     let confirm = |n| Command::Confirm(confirmed(n, 2));
-    given::<Key>(history.clone()).when(confirm(2)).then_refused(Rule::CeremonyDisagreement);
+    given::<Key>(history.clone()).when(confirm(2)).then_refused(ErrorCode::CeremonyDisagreement);
     given::<Key>(history.clone()).when(confirm(1)).then([confirmed(1, 2).into()]);
     let made: Vec<KeyEvent> = history.into_iter().chain([confirmed(1, 2).into()]).collect();
     given::<Key>(made.clone()).when(confirm(2)).then([confirmed(2, 2).into(), activated()]);
     let other = Command::Confirm(confirmed(2, 3));
-    given::<Key>(made).when(other).then_refused(Rule::CeremonyDisagreement);
+    given::<Key>(made).when(other).then_refused(ErrorCode::CeremonyDisagreement);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! price source signs each one, so the server can't make one up.
 
 use crate::{
-    Aggregate, Amount, Asset, Bytes, Corrupt, Refusal, Rule, Timestamp, event::events,
+    Aggregate, Amount, Asset, Bytes, Corrupt, Refusal, ErrorCode, Timestamp, event::events,
     policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,7 @@ impl Aggregate for Prices {
 
     fn decide(&self, quoted: Quoted) -> Result<Vec<PriceEvent>, Refusal> {
         if quoted.minor_units.is_zero() {
-            return Rule::PriceInvalid.refuse("a price of nothing would let every limit pass");
+            return ErrorCode::PriceInvalid.refuse("a price of nothing would let every limit pass");
         }
         match self.of(quoted.asset) {
             // The server can record the same price again, which changes nothing.
@@ -88,7 +88,7 @@ impl Aggregate for Prices {
                     "the last price is from {}, and this one from {}: use a newer one",
                     last.at, quoted.at
                 );
-                Rule::PriceInvalid.refuse(reason)
+                ErrorCode::PriceInvalid.refuse(reason)
             }
             Some(_) | None => Ok(vec![quoted.into()]),
         }

@@ -27,13 +27,13 @@ fn the_newest_price_counts() {
 fn an_older_price_is_refused_and_a_repeated_one_changes_nothing() {
     let with = || given::<Prices>([quoted(9_000, 5).into()]);
     with().when(quoted(9_000, 5)).then_nothing();
-    with().when(quoted(9_500, 5)).then_refused(Rule::PriceInvalid);
-    with().when(quoted(9_500, 4)).then_refused(Rule::PriceInvalid);
+    with().when(quoted(9_500, 5)).then_refused(ErrorCode::PriceInvalid);
+    with().when(quoted(9_500, 4)).then_refused(ErrorCode::PriceInvalid);
 }
 
 #[test]
 fn a_price_of_zero_is_refused() {
-    given::<Prices>([]).when(quoted(0, 1)).then_refused(Rule::PriceInvalid);
+    given::<Prices>([]).when(quoted(0, 1)).then_refused(ErrorCode::PriceInvalid);
 }
 
 #[test]

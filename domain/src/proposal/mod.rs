@@ -10,7 +10,7 @@ pub(crate) use kinds::ApprovedProposal;
 pub use kinds::*;
 
 use crate::{
-    Aggregate, Corrupt, PersonId, Refusal, Rule, Timestamp,
+    Aggregate, Corrupt, PersonId, Refusal, ErrorCode, Timestamp,
     policy::Quorums,
     statement::{Answer, SignedAnswer, Verified},
 };
@@ -129,9 +129,9 @@ impl Proposal {
     pub(crate) fn not_open<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             let reason = "there is no such proposal, or it was closed more than a week ago";
-            return Rule::ProposalNotOpen.refuse(reason);
+            return ErrorCode::ProposalNotOpen.refuse(reason);
         }
-        Rule::ProposalNotOpen.refuse(format!("the proposal is {}", self.name()))
+        ErrorCode::ProposalNotOpen.refuse(format!("the proposal is {}", self.name()))
     }
 }
 
@@ -187,19 +187,19 @@ impl Answers {
     ) -> Result<(), Refusal> {
         if now >= self.opened.expires_at {
             let reason = format!("it expired at {}", self.opened.expires_at);
-            return Rule::ProposalExpiry.refuse(reason);
+            return ErrorCode::ProposalExpiry.refuse(reason);
         }
         if approver == self.opened.maker {
-            return Rule::MakerChecker.refuse("whoever made the proposal can't answer it");
+            return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
         }
         if !self.opened.quorums.people().contains(&approver) {
             let reason = format!("{approver} is not in the group that decides this");
-            return Rule::ApproverNotInGroup.refuse(reason);
+            return ErrorCode::ApproverNotInGroup.refuse(reason);
         }
         let answered =
             self.approvals.contains_key(&approver) || self.declined.contains_key(&approver);
         if answered && !has_lapsed {
-            return Rule::AlreadyAnswered.refuse(format!("{approver} has answered already"));
+            return ErrorCode::AlreadyAnswered.refuse(format!("{approver} has answered already"));
         }
         Ok(())
     }
@@ -246,7 +246,7 @@ pub(crate) fn check_expiry(
         return Ok(());
     }
     let reason = format!("it must expire after {now}, and at {latest} at the latest");
-    Rule::ProposalExpiry.refuse(reason)
+    ErrorCode::ProposalExpiry.refuse(reason)
 }
 
 fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalEvent>, Refusal> {
@@ -254,7 +254,7 @@ fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalE
     check_expiry(opened.expires_at, now, lifetime_s)?;
     if !opened.quorums.still_possible_without(&[opened.maker].into()) {
         let reason = "without its maker the group can't reach the quorum: somebody else must ask";
-        return Rule::MakerChecker.refuse(reason);
+        return ErrorCode::MakerChecker.refuse(reason);
     }
     Ok(vec![opened.into()])
 }
@@ -270,13 +270,13 @@ impl Aggregate for Proposal {
                 open(opened, now, lifetime_s)
             }
             (_, Command::Open { .. }) => {
-                Rule::IdTaken.refuse("there is a proposal with this id already")
+                ErrorCode::IdTaken.refuse("there is a proposal with this id already")
             }
             (Self::Open(answers), Command::Answer { answer, approvers, now }) => {
                 answers.answer(answer, &approvers, now)
             }
             (Self::Open(answers), Command::Cancel { person }) if person != answers.opened.maker => {
-                Rule::NotTheMaker.refuse("only its maker can cancel a proposal")
+                ErrorCode::NotTheMaker.refuse("only its maker can cancel a proposal")
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
@@ -287,7 +287,7 @@ impl Aggregate for Proposal {
                 if now < answers.opened.expires_at =>
             {
                 let reason = format!("it is open until {}", answers.opened.expires_at);
-                Rule::ProposalExpiry.refuse(reason)
+                ErrorCode::ProposalExpiry.refuse(reason)
             }
             // Approved proposals expire too, later than `expires_at` by their delay. Signers refuse them from then on.
             (Self::QuorumReached(answers), Command::Expire { now, .. })
@@ -295,7 +295,7 @@ impl Aggregate for Proposal {
             {
                 let reason =
                     format!("its approval counts until {}", answers.opened.approval_ends_at());
-                Rule::ProposalExpiry.refuse(reason)
+                ErrorCode::ProposalExpiry.refuse(reason)
             }
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {
                 Ok(vec![Expired {}.into()])

@@ -149,18 +149,18 @@ fn open(opened: &Opened) -> Command {
 fn a_proposal_is_opened_once_and_with_a_reachable_quorum() {
     let question = opened(2, &[2, 3, 4]);
     given::<Proposal>([]).when(open(&question)).then([question.clone().into()]);
-    given::<Proposal>([question.clone().into()]).when(open(&question)).then_refused(Rule::IdTaken);
+    given::<Proposal>([question.clone().into()]).when(open(&question)).then_refused(ErrorCode::IdTaken);
     for wrong in [opened(1, &[2, 3]), opened(3, &[2, 3]), opened(0, &[])] {
-        given::<Proposal>([]).when(open(&wrong)).then_refused(Rule::PolicyInvalid);
+        given::<Proposal>([]).when(open(&wrong)).then_refused(ErrorCode::PolicyInvalid);
     }
-    given::<Proposal>([]).when(open(&opened(2, &[1, 2]))).then_refused(Rule::MakerChecker);
+    given::<Proposal>([]).when(open(&opened(2, &[1, 2]))).then_refused(ErrorCode::MakerChecker);
 }
 
 #[test]
 fn a_proposal_expires_within_the_longest_lifetime() {
     for expires_at in [at(0), at(101)] {
         let wrong = Opened { expires_at, ..opened(2, &[2, 3]) };
-        given::<Proposal>([]).when(open(&wrong)).then_refused(Rule::ProposalExpiry);
+        given::<Proposal>([]).when(open(&wrong)).then_refused(ErrorCode::ProposalExpiry);
     }
 }
 
@@ -173,7 +173,7 @@ fn the_approval_that_completes_the_quorum_reaches_it() {
         .then([approved(&question, 3), reached(&[2, 3])]);
     given::<Proposal>(history)
         .when(answer(&question, 2, Answer::Approve))
-        .then_refused(Rule::AlreadyAnswered);
+        .then_refused(ErrorCode::AlreadyAnswered);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_proposal_is_rejected_once_too_few_can_approve_it() {
         .then([declined(&question, 3), Rejected {}.into()]);
     given::<Proposal>(history)
         .when(answer(&question, 2, Answer::Approve))
-        .then_refused(Rule::AlreadyAnswered);
+        .then_refused(ErrorCode::AlreadyAnswered);
 }
 
 #[test]
@@ -196,10 +196,10 @@ fn neither_the_maker_nor_a_stranger_can_answer() {
     let question = opened(2, &[1, 2, 3]);
     given::<Proposal>([question.clone().into()])
         .when(answer(&question, 1, Answer::Approve))
-        .then_refused(Rule::MakerChecker);
+        .then_refused(ErrorCode::MakerChecker);
     given::<Proposal>([question.clone().into()])
         .when(answer(&question, 5, Answer::Approve))
-        .then_refused(Rule::ApproverNotInGroup);
+        .then_refused(ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn no_answer_counts_from_the_expiry_on() {
     let question = opened(2, &[2, 3]);
     let answer = signed(&question, 2, Answer::Approve);
     let late = Command::Answer { answer, approvers: everybody(&question), now: at(100) };
-    given::<Proposal>([question.into()]).when(late).then_refused(Rule::ProposalExpiry);
+    given::<Proposal>([question.into()]).when(late).then_refused(ErrorCode::ProposalExpiry);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn a_closed_proposal_stays_closed() {
             Command::Void { reason: String::new() },
         ];
         for command in commands {
-            given::<Proposal>(over.clone()).when(command).then_refused(Rule::ProposalNotOpen);
+            given::<Proposal>(over.clone()).when(command).then_refused(ErrorCode::ProposalNotOpen);
         }
         given::<Proposal>(over).cannot_be_followed_by(reached(&[2, 3]));
     }
@@ -236,18 +236,18 @@ fn only_the_maker_can_cancel_and_only_before_the_quorum() {
     let cancel = |person| Command::Cancel { person };
     given::<Proposal>([question.clone().into()])
         .when(cancel(person(2)))
-        .then_refused(Rule::NotTheMaker);
+        .then_refused(ErrorCode::NotTheMaker);
     given::<Proposal>([question.clone().into()]).when(cancel(MAKER)).then([Cancelled {}.into()]);
     given::<Proposal>([question.into(), reached(&[2, 3])])
         .when(cancel(MAKER))
-        .then_refused(Rule::ProposalNotOpen);
+        .then_refused(ErrorCode::ProposalNotOpen);
 }
 
 #[test]
 fn a_proposal_expires_at_its_time_whether_approved_or_not() {
     let question = opened(2, &[2, 3]);
     for history in [vec![question.clone().into()], vec![question.into(), reached(&[2, 3])]] {
-        given::<Proposal>(history.clone()).when(expire(99)).then_refused(Rule::ProposalExpiry);
+        given::<Proposal>(history.clone()).when(expire(99)).then_refused(ErrorCode::ProposalExpiry);
         given::<Proposal>(history).when(expire(100)).then([Expired {}.into()]);
     }
 }
@@ -261,6 +261,6 @@ fn approvals_are_used_up_or_voided_only_once() {
     let voided = given::<Proposal>(history)
         .when(Command::Void { reason: reason.clone() })
         .then([Voided { reason }.into()]);
-    assert_eq!(voided.decide(Command::Fulfil).map_err(|r| r.rule), Err(Rule::ProposalNotOpen));
-    given::<Proposal>([question.into()]).when(Command::Fulfil).then_refused(Rule::ProposalNotOpen);
+    assert_eq!(voided.decide(Command::Fulfil).map_err(|r| r.rule), Err(ErrorCode::ProposalNotOpen));
+    given::<Proposal>([question.into()]).when(Command::Fulfil).then_refused(ErrorCode::ProposalNotOpen);
 }

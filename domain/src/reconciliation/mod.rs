@@ -5,7 +5,7 @@
 //! is recorded about the same two records. After an explanation, only another gap between them is news.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, PersonId, ProposalId, Refusal, Rule,
+    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, PersonId, ProposalId, Refusal, ErrorCode,
     Timestamp, WalletId,
     deposit::{BlockRef, check_name},
     event::events,
@@ -230,7 +230,7 @@ impl Reconciliation {
     /// Returns an open difference by which a wallet's chain has at least `amount` that the log
     /// lacks.
     pub fn surplus(&self, id: DifferenceId, amount: Amount) -> Result<&DifferenceKind, Refusal> {
-        let refuse = |reason: String| Rule::DifferenceState.refuse(reason);
+        let refuse = |reason: String| ErrorCode::DifferenceState.refuse(reason);
         let Some(Difference { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
         let (DifferenceKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
         else {
@@ -277,7 +277,7 @@ impl Aggregate for Reconciliation {
                     || self.resolved.contains(&new.difference)
                 {
                     let reason = "there is or was a difference with this id already";
-                    return Rule::IdTaken.refuse(reason);
+                    return ErrorCode::IdTaken.refuse(reason);
                 }
                 if let DifferenceKind::Balance { block, .. } = &new.kind {
                     check_name(block.hash.as_str())?;
@@ -290,7 +290,7 @@ impl Aggregate for Reconciliation {
                 if self.open.contains_key(&resolved.difference) {
                     return Ok(vec![resolved.into()]);
                 }
-                Rule::DifferenceState.refuse(not_open(resolved.difference))
+                ErrorCode::DifferenceState.refuse(not_open(resolved.difference))
             }
             Command::Credit(credited) => {
                 self.surplus(credited.difference, credited.amount)?;

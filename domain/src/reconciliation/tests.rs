@@ -45,7 +45,7 @@ fn an_open_difference_is_not_recorded_again() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     open().when(Command::Find(found(2, 10, 15))).then_nothing();
     open().when(Command::Find(found(2, 10, 99))).then_nothing();
-    open().when(Command::Find(found(1, 10, 15))).then_refused(Rule::IdTaken);
+    open().when(Command::Find(found(1, 10, 15))).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
@@ -59,16 +59,16 @@ fn an_explained_difference_is_recorded_again_only_if_it_changes() {
     explained().when(Command::Find(found(2, 20, 25))).then_nothing();
     explained().when(Command::Find(found(2, 20, 26))).then([found(2, 20, 26).into()]);
     explained().when(Command::Find(found(2, 15, 10))).then([found(2, 15, 10).into()]);
-    explained().when(Command::Find(found(1, 20, 26))).then_refused(Rule::IdTaken);
+    explained().when(Command::Find(found(1, 20, 26))).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_difference_is_resolved_once_with_a_note() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     open().when(Command::Resolve(resolved(1))).then([resolved(1).into()]);
-    open().when(Command::Resolve(resolved(2))).then_refused(Rule::DifferenceState);
+    open().when(Command::Resolve(resolved(2))).then_refused(ErrorCode::DifferenceState);
     let silent = DifferenceResolved { reason: String::new(), ..resolved(1) };
-    open().when(Command::Resolve(silent)).then_refused(Rule::ReasonMissing);
+    open().when(Command::Resolve(silent)).then_refused(ErrorCode::ReasonMissing);
     given::<Reconciliation>([]).cannot_be_followed_by(resolved(1));
 }
 
@@ -76,21 +76,21 @@ fn a_difference_is_resolved_once_with_a_note() {
 fn no_more_is_credited_than_a_chain_has_beyond_the_log() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     for amount in [0, 6] {
-        open().when(Command::Credit(credited(1, amount))).then_refused(Rule::DifferenceState);
+        open().when(Command::Credit(credited(1, amount))).then_refused(ErrorCode::DifferenceState);
     }
-    open().when(Command::Credit(credited(2, 5))).then_refused(Rule::DifferenceState);
+    open().when(Command::Credit(credited(2, 5))).then_refused(ErrorCode::DifferenceState);
     open().when(Command::Credit(credited(1, 5))).then([credited(1, 5).into()]);
     let less = given::<Reconciliation>([found(1, 15, 10).into()]);
-    less.when(Command::Credit(credited(1, 5))).then_refused(Rule::DifferenceState);
+    less.when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DifferenceState);
 }
 
 /// The same amount can arrive again.
 #[test]
 fn a_difference_is_credited_once() {
     let closed = || given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 5).into()]);
-    closed().when(Command::Credit(credited(1, 5))).then_refused(Rule::DifferenceState);
-    closed().when(Command::Resolve(resolved(1))).then_refused(Rule::DifferenceState);
-    closed().when(Command::Find(found(1, 15, 20))).then_refused(Rule::IdTaken);
+    closed().when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DifferenceState);
+    closed().when(Command::Resolve(resolved(1))).then_refused(ErrorCode::DifferenceState);
+    closed().when(Command::Find(found(1, 15, 20))).then_refused(ErrorCode::IdTaken);
     closed().when(Command::Find(found(2, 15, 20))).then([found(2, 15, 20).into()]);
 }
 
@@ -117,7 +117,7 @@ fn an_open_difference_does_not_hide_a_larger_shortfall() {
     let both = || given::<Reconciliation>([found(1, 50, 51).into(), theft().into()]);
     both().when(Command::Find(found(3, 50, 0))).then_nothing();
     both().when(Command::Find(found(3, 50, 1))).then_nothing();
-    both().when(Command::Credit(credited(1, 1))).then_refused(Rule::DifferenceState);
+    both().when(Command::Credit(credited(1, 1))).then_refused(ErrorCode::DifferenceState);
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub use history::EpochClaims;
 
 use crate::{
     AccountId, Aggregate, Amount, Asset, Corrupt, Digest, Network, PersonId, Position, ProposalId,
-    Refusal, Rule, Sums, Timestamp, Tokens, WalletId,
+    Refusal, ErrorCode, Sums, Timestamp, Tokens, WalletId,
     account::Claim,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
@@ -115,7 +115,7 @@ pub enum Command {
 const MAX_SIGNATURE_BYTES: usize = 2_000;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::ReservesState.refuse(reason)
+    ErrorCode::ReservesState.refuse(reason)
 }
 
 impl Reserves {

@@ -2,7 +2,7 @@
 //! it is offline, what it runs, and whether people trust it. Other signers depend only on the last two.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Head, PersonId, ProposalId, Refusal, Rule, SignerId, Timestamp,
+    Aggregate, Bytes, Corrupt, Head, PersonId, ProposalId, Refusal, ErrorCode, SignerId, Timestamp,
     event::events,
     freeze::check_reason,
     policy::Label,
@@ -151,7 +151,7 @@ impl Signer {
         if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
             let at = report.at;
             let reason = format!("the report is of {at}, but the log has one of {newest} already");
-            return Rule::ReportTime.refuse(reason);
+            return ErrorCode::ReportTime.refuse(reason);
         }
         Ok(vec![Reached { report }.into()])
     }
@@ -165,7 +165,7 @@ impl Signer {
                     "the answers are of visit {}, but those of visit {} are recorded already",
                     visited.number, last.number
                 );
-                Rule::VisitInvalid.refuse(reason)
+                ErrorCode::VisitInvalid.refuse(reason)
             }
             Some(_) | None => Ok(vec![visited.into()]),
         }
@@ -181,19 +181,19 @@ impl Aggregate for Signer {
         match (self.reach, command) {
             (Reach::Unknown, Command::Enrol(enrolled)) => Ok(vec![enrolled.into()]),
             (Reach::Unknown, _) | (_, Command::Enrol(_)) => {
-                Rule::SignerState.refuse(format!("the signer is {}", self.name()))
+                ErrorCode::SignerState.refuse(format!("the signer is {}", self.name()))
             }
             (_, Command::Quarantine(quarantined)) => {
                 check_reason(&quarantined.reason)?;
                 match self.quarantine {
                     None => Ok(vec![quarantined.into()]),
-                    Some(_) => Rule::SignerState.refuse("the signer is already quarantined"),
+                    Some(_) => ErrorCode::SignerState.refuse("the signer is already quarantined"),
                 }
             }
             (_, Command::Release(released)) if self.quarantine.is_some() => {
                 Ok(vec![released.into()])
             }
-            (_, Command::Release(_)) => Rule::SignerState.refuse("the signer is not quarantined"),
+            (_, Command::Release(_)) => ErrorCode::SignerState.refuse("the signer is not quarantined"),
             (_, Command::Visit(visited)) => self.record_visit(visited),
             (_, Command::Reach(report)) => self.record_report(report),
             (Reach::Enrolled | Reach::Active, Command::Lose { reason }) => {

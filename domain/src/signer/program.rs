@@ -1,7 +1,7 @@
 //! What a signer says that it runs. This shows mistakes and forgotten updates. It doesn't show a hacked
 //! signer, which can lie.
 
-use crate::{Bytes, Digest, Refusal, Rule, Timestamp, policy::Label};
+use crate::{Bytes, Digest, Refusal, ErrorCode, Timestamp, policy::Label};
 use serde::{Deserialize, Serialize};
 
 /// A report counts for this long before and after its time, so a stolen server can't keep one for later.
@@ -45,12 +45,12 @@ impl ProgramReport {
                 "the signer dated its report {at}, but the log's time is {now}: they must be less \
                  than {MAX_REPORT_AGE_S} seconds apart"
             );
-            return Rule::ReportTime.refuse(reason);
+            return ErrorCode::ReportTime.refuse(reason);
         }
         let proof_bytes = self.enclave.as_ref().map_or(0, |proof| proof.as_slice().len());
         if proof_bytes > MAX_ENCLAVE_PROOF_BYTES {
             let reason = format!("an enclave's proof has at most {MAX_ENCLAVE_PROOF_BYTES} bytes");
-            return Rule::ReportInvalid.refuse(reason);
+            return ErrorCode::ReportInvalid.refuse(reason);
         }
         Ok(())
     }

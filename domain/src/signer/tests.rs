@@ -25,13 +25,13 @@ fn a_signer_is_enrolled_once() {
     given::<Signer>([]).when(Command::Enrol(enrolled())).then([enrolled().into()]);
     given::<Signer>([enrolled().into()])
         .when(Command::Enrol(enrolled()))
-        .then_refused(Rule::SignerState);
+        .then_refused(ErrorCode::SignerState);
 }
 
 #[test]
 fn the_server_reports_only_on_enrolled_signers() {
-    given::<Signer>([]).when(Command::Reach(report())).then_refused(Rule::SignerState);
-    given::<Signer>([]).when(lose()).then_refused(Rule::SignerState);
+    given::<Signer>([]).when(Command::Reach(report())).then_refused(ErrorCode::SignerState);
+    given::<Signer>([]).when(lose()).then_refused(ErrorCode::SignerState);
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub use signer::{
 pub use together::{ListedProposal, approval_together};
 
 use crate::{
-    Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, Rule, State, Tokens,
+    Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, ErrorCode, State, Tokens,
     approval_key::Evidence,
     labels::{Labelled, Labels},
     proposal::Answers,
@@ -134,11 +134,11 @@ fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<
         state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;
     let Some(key) = person.approval_key(key) else {
         let reason = format!("{key} is not an approval key of {approver}");
-        return Rule::ApprovalKeyUnknown.refuse(reason);
+        return ErrorCode::ApprovalKeyUnknown.refuse(reason);
     };
     if !key.verify(text, evidence) {
         let reason = "this key did not sign this answer to the proposal's present statement";
-        return Rule::ApprovalSignature.refuse(reason);
+        return ErrorCode::ApprovalSignature.refuse(reason);
     }
     Ok(Verified { signed: signed.clone(), is_program: person.program, is_together: false })
 }

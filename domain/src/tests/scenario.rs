@@ -1,7 +1,7 @@
 //! The form of every aggregate's tests: given some events, when a command comes, then these events
 //! or this refusal.
 
-use crate::{Aggregate, Corrupt, Refusal, Rule, Timestamp};
+use crate::{Aggregate, Corrupt, Refusal, ErrorCode, Timestamp};
 use std::fmt::Debug;
 
 pub(crate) struct Given<A>(A);
@@ -60,7 +60,7 @@ where
     }
 
     #[track_caller]
-    pub(crate) fn then_refused(self, rule: Rule) {
+    pub(crate) fn then_refused(self, rule: ErrorCode) {
         match self.outcome {
             Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
             Ok(events) => panic!("not refused: {events:?}"),

@@ -10,7 +10,7 @@ use super::{
     Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
     Superseded, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, ProposalId, Refusal, Rule, Txid, deposit::BlockRef};
+use crate::{Amount, Bytes, ProposalId, Refusal, ErrorCode, Txid, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,7 +105,7 @@ impl Attempts {
         self.check_current(partial.attempt)?;
         let are_whole = partial.signatures.iter().all(|signature| signature.as_slice().len() == 64);
         if partial.signatures.is_empty() || !are_whole {
-            return Rule::AttemptState.refuse("a cosigner signs each input with 64 bytes");
+            return ErrorCode::AttemptState.refuse("a cosigner signs each input with 64 bytes");
         }
         // After a crash, the server can record the same signatures again.
         if self.partials.contains_key(&partial.place) {
@@ -126,7 +126,7 @@ impl Attempts {
             return Ok(());
         }
         let reason = format!("the current attempt is {}, not {attempt}", self.current.attempt);
-        Rule::AttemptState.refuse(reason)
+        ErrorCode::AttemptState.refuse(reason)
     }
 
     /// The signed CPFP children of an attempt.
@@ -226,7 +226,7 @@ impl Attempts {
             "attempt {} can't follow attempt {}: count up by one",
             next.attempt, self.current.attempt
         );
-        Rule::AttemptState.refuse(reason)
+        ErrorCode::AttemptState.refuse(reason)
     }
 
     /// The approvals of a confirmed payment are used up. If a reorganisation undoes it, nobody
@@ -237,7 +237,7 @@ impl Attempts {
         }
         let reason = "a reorganisation undid the payment: only transactions that were signed \
                        before can pay";
-        Rule::TransferState.refuse(reason)
+        ErrorCode::TransferState.refuse(reason)
     }
 
     /// A replacement must cost more than the signed transactions, or nodes would not relay it (BIP
@@ -252,7 +252,7 @@ impl Attempts {
             None => Ok(()),
             Some(highest) => {
                 let reason = format!("a replacement must cost more than {highest}, not {fee}");
-                Rule::AttemptState.refuse(reason)
+                ErrorCode::AttemptState.refuse(reason)
             }
         }
     }
@@ -265,7 +265,7 @@ impl Attempts {
         if self.is_abandoned() {
             let reason = "a quorum approved that the transfer is cancelled: only a cancellation \
                            can follow";
-            return Rule::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reason);
         }
         self.check_payable()?;
         self.check_replacement(next.fee, self.request.intent.fee_cap)?;
@@ -288,11 +288,11 @@ impl Attempts {
             }
             ReturnPurpose::Cancellation => {
                 let reason = "the payment is signed: only a quorum can approve its cancellation";
-                return Rule::TransferState.refuse(reason);
+                return ErrorCode::TransferState.refuse(reason);
             }
             ReturnPurpose::Child { .. } if self.request.intent.includes_fee => {
                 let reason = "the fee comes out of what arrives: only a replacement can raise it";
-                return Rule::AttemptState.refuse(reason);
+                return ErrorCode::AttemptState.refuse(reason);
             }
             ReturnPurpose::Child { parent } => {
                 self.check_payable()?;
@@ -302,7 +302,7 @@ impl Attempts {
                 let highest_fee = self.children(parent).map(|child| child.authorised.fee).max();
                 if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
                     let reason = "a new child must cost more than the earlier one";
-                    return Rule::AttemptState.refuse(reason);
+                    return ErrorCode::AttemptState.refuse(reason);
                 }
             }
         }
@@ -318,12 +318,12 @@ impl Attempts {
             return Ok(vec![lapsed.into()]);
         }
         let reason = "the payment is signed: only a quorum can approve that no other one follows";
-        Rule::TransferState.refuse(reason)
+        ErrorCode::TransferState.refuse(reason)
     }
 
     fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
         let not_signed =
-            || Refusal::new(Rule::AttemptState, format!("attempt {attempt} is not signed"));
+            || Refusal::new(ErrorCode::AttemptState, format!("attempt {attempt} is not signed"));
         self.complete.get(&attempt).ok_or_else(not_signed)
     }
 
@@ -331,7 +331,7 @@ impl Attempts {
         match self.signed_attempt(attempt)? {
             payment @ SignedAttempt { returns: None, .. } => Ok(payment),
             SignedAttempt { returns: Some(_), .. } => {
-                Rule::AttemptState.refuse(format!("attempt {attempt} pays nobody"))
+                ErrorCode::AttemptState.refuse(format!("attempt {attempt} pays nobody"))
             }
         }
     }
@@ -343,20 +343,20 @@ impl Attempts {
         let paid = confirmed.paid;
         let amount = self.request.intent.amount_after_fee(payment.authorised.fee)?;
         if paid != amount {
-            return Rule::AmountInvalid.refuse(format!("the transfer pays {amount}, not {paid}"));
+            return ErrorCode::AmountInvalid.refuse(format!("the transfer pays {amount}, not {paid}"));
         }
         check_cost(&self.request, confirmed.fee)?;
         let child = self.children(confirmed.attempt);
         let child = child.filter(|child| Some(child.authorised.attempt) == confirmed.child).last();
         if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
-            return Rule::AttemptState.refuse("name the CPFP child that is final with the payment");
+            return ErrorCode::AttemptState.refuse("name the CPFP child that is final with the payment");
         }
         let child_fee = child.map_or(Amount::ZERO, |child| child.authorised.fee);
         let authorised_fee = payment.authorised.fee.checked_add(child_fee).unwrap_or_default();
         let max_cost = self.request.intent.network().highest_cost(authorised_fee);
         if confirmed.fee > max_cost {
             let reason = format!("the payment's transactions can cost at most {max_cost}");
-            return Rule::FeeCap.refuse(reason);
+            return ErrorCode::FeeCap.refuse(reason);
         }
         Ok(vec![confirmed.into()])
     }
@@ -370,12 +370,12 @@ impl Attempts {
         let signed = self.signed_attempt(abandoned.attempt)?;
         if signed.returns != Some(ReturnPurpose::Cancellation) {
             let reason = format!("attempt {} is not a cancellation", abandoned.attempt);
-            return Rule::AttemptState.refuse(reason);
+            return ErrorCode::AttemptState.refuse(reason);
         }
         check_transaction(signed, &abandoned.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorised.fee);
         if abandoned.fee > max_cost {
-            return Rule::FeeCap.refuse(format!("the cancellation can cost at most {max_cost}"));
+            return ErrorCode::FeeCap.refuse(format!("the cancellation can cost at most {max_cost}"));
         }
         Ok(vec![abandoned.into()])
     }
@@ -393,7 +393,7 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), 
         return Ok(());
     }
     let reason = format!("attempt {} has another transaction id", attempt.authorised.attempt);
-    Rule::AttemptState.refuse(reason)
+    ErrorCode::AttemptState.refuse(reason)
 }
 
 pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Refusal> {
@@ -408,7 +408,7 @@ fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
 
 fn check_cap(fee: Amount, cap: Amount) -> Result<(), Refusal> {
     if fee > cap {
-        return Rule::FeeCap.refuse(format!("fee {fee} is above the cap {cap}"));
+        return ErrorCode::FeeCap.refuse(format!("fee {fee} is above the cap {cap}"));
     }
     Ok(())
 }
@@ -420,7 +420,7 @@ pub(super) fn raise(
     if raised.fee_cap <= request.intent.fee_cap {
         let reason =
             format!("the fee cap is already {}: name a higher one", request.intent.fee_cap);
-        return Rule::FeeCap.refuse(reason);
+        return ErrorCode::FeeCap.refuse(reason);
     }
     request.intent.amount_after_fee(raised.fee_cap)?;
     Ok(vec![raised.into()])

@@ -2,7 +2,7 @@
 
 use super::{BatchPayout, Move};
 use crate::{
-    Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, Rule, SignerId, Timestamp,
+    Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, ErrorCode, SignerId, Timestamp,
     TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
     wallet::OutPoint,
 };
@@ -57,7 +57,7 @@ events! {
     /// The policy or compliance refuses the transfer.
     pub struct Refused = "transfer.refused" {
         /// The first rule that refuses.
-        pub rule: Rule,
+        pub rule: ErrorCode,
         pub reason: String,
     }
 
@@ -86,7 +86,7 @@ events! {
     pub struct AttemptRefused = "transfer.attempt-refused" {
         pub attempt: u32,
         pub signer: SignerId,
-        pub rule: Rule,
+        pub rule: ErrorCode,
         pub reason: String,
     }
 

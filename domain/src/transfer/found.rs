@@ -6,7 +6,7 @@ use super::{
     AttemptAuthorised, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{Refusal, Rule};
+use crate::{Refusal, ErrorCode};
 use serde::{Deserialize, Serialize};
 
 /// An attempt that another one followed before it was signed.
@@ -51,7 +51,7 @@ impl Attempts {
             None if !self.superseded.contains_key(&number) => {
                 let reason =
                     format!("attempt {number} is neither signed nor replaced by a later one");
-                Rule::AttemptState.refuse(reason)
+                ErrorCode::AttemptState.refuse(reason)
             }
             Some(_) | None => Ok(vec![attempt.into()]),
         }

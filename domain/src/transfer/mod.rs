@@ -25,7 +25,7 @@ pub use internal::Move;
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
-use crate::{Aggregate, Corrupt, ProposalId, Refusal, Rule, Timestamp, Txid, freeze::check_reason};
+use crate::{Aggregate, Corrupt, ProposalId, Refusal, ErrorCode, Timestamp, Txid, freeze::check_reason};
 use serde::{Deserialize, Serialize};
 
 #[cfg(test)]
@@ -171,9 +171,9 @@ impl Transfer {
     pub fn not_now<T>(&self) -> Result<T, Refusal> {
         if let Self::Unknown = self {
             let reason = "there is no such transfer, or it ended more than a week ago";
-            return Rule::TransferState.refuse(reason);
+            return ErrorCode::TransferState.refuse(reason);
         }
-        Rule::TransferState.refuse(format!("the transfer is {}", self.name()))
+        ErrorCode::TransferState.refuse(format!("the transfer is {}", self.name()))
     }
 
     fn attempts_mut(&mut self) -> Option<&mut Attempts> {
@@ -282,7 +282,7 @@ impl Transfer {
 
 fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
     if requested.intent.amount.is_zero() && requested.intent.call.is_none() {
-        return Rule::AmountInvalid.refuse("the amount must be more than zero");
+        return ErrorCode::AmountInvalid.refuse("the amount must be more than zero");
     }
     match requested.decision.allowed() {
         Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
@@ -304,7 +304,7 @@ impl Aggregate for Transfer {
             (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
             (Self::Unknown, C::Move(requested)) => Ok(vec![(*requested).into()]),
             (_, C::Request { .. } | C::Move(_)) => {
-                Rule::IdTaken.refuse("there is a transfer with this id already")
+                ErrorCode::IdTaken.refuse("there is a transfer with this id already")
             }
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),

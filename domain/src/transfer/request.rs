@@ -4,7 +4,7 @@ use super::{
     AttemptAuthorised, BatchRole, Cancelled, Move, Requested, TransferEvent, attempts::check_fee,
 };
 use crate::{
-    Amount, ClientId, Intent, PersonId, ProposalId, Refusal, Rule, Timestamp, policy::Valuation,
+    Amount, ClientId, Intent, PersonId, ProposalId, Refusal, ErrorCode, Timestamp, policy::Valuation,
 };
 use serde::{Deserialize, Serialize};
 
@@ -87,7 +87,7 @@ impl TransferRequest {
         if Some(person) == self.maker {
             Ok(vec![Cancelled {}.into()])
         } else {
-            Rule::NotTheMaker.refuse("only its maker can cancel a transfer")
+            ErrorCode::NotTheMaker.refuse("only its maker can cancel a transfer")
         }
     }
 
@@ -96,7 +96,7 @@ impl TransferRequest {
         attempt: AttemptAuthorised,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if attempt.attempt != 1 {
-            return Rule::AttemptState.refuse("the first attempt must have the number 1");
+            return ErrorCode::AttemptState.refuse("the first attempt must have the number 1");
         }
         check_fee(self, attempt.fee)?;
         Ok(vec![attempt.into()])

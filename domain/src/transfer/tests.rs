@@ -118,18 +118,18 @@ fn life(steps: usize) -> Vec<TransferEvent> {
 fn a_transfer_that_the_policy_forbids_is_recorded_as_refused() {
     given::<Transfer>([]).when(request(intent(), true)).then([requested(true)]);
     let reason = "known (allowlist): reason".to_owned();
-    let refused = Refused { rule: Rule::DestinationAllowlist, reason };
+    let refused = Refused { rule: ErrorCode::DestinationAllowlist, reason };
     let over = given::<Transfer>([])
         .when(request(intent(), false))
         .then([requested(false), refused.into()]);
     assert_eq!(over, Transfer::Closed(Closed::Refused));
-    given::<Transfer>(life(1)).when(request(intent(), true)).then_refused(Rule::IdTaken);
+    given::<Transfer>(life(1)).when(request(intent(), true)).then_refused(ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_transfer_of_zero_is_refused() {
     let nothing = Intent { amount: Amount::ZERO, ..intent() };
-    given::<Transfer>([]).when(request(nothing, true)).then_refused(Rule::AmountInvalid);
+    given::<Transfer>([]).when(request(nothing, true)).then_refused(ErrorCode::AmountInvalid);
 }
 
 #[test]
@@ -143,28 +143,28 @@ fn every_step_waits_for_the_one_before() {
     ];
     for (needs, command) in steps {
         for before in 0..needs {
-            given::<Transfer>(life(before)).when(command()).then_refused(Rule::TransferState);
+            given::<Transfer>(life(before)).when(command()).then_refused(ErrorCode::TransferState);
         }
         assert!(given::<Transfer>(life(needs)).is().decide(command()).is_ok());
-        given::<Transfer>(life(6)).when(command()).then_refused(Rule::TransferState);
+        given::<Transfer>(life(6)).when(command()).then_refused(ErrorCode::TransferState);
     }
 }
 
 #[test]
 fn attempts_count_from_1_and_cost_no_more_than_the_fee_cap() {
     let authorise = |n, fee| Command::Authorise(attempt(n, fee));
-    given::<Transfer>(life(2)).when(authorise(2, 5)).then_refused(Rule::AttemptState);
-    given::<Transfer>(life(2)).when(authorise(1, 11)).then_refused(Rule::FeeCap);
+    given::<Transfer>(life(2)).when(authorise(2, 5)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(life(2)).when(authorise(1, 11)).then_refused(ErrorCode::FeeCap);
     given::<Transfer>(life(3)).when(authorise(1, 5)).then_nothing();
-    given::<Transfer>(life(3)).when(authorise(1, 6)).then_refused(Rule::AttemptState);
-    given::<Transfer>(life(3)).when(authorise(2, 11)).then_refused(Rule::FeeCap);
+    given::<Transfer>(life(3)).when(authorise(1, 6)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(life(3)).when(authorise(2, 11)).then_refused(ErrorCode::FeeCap);
     given::<Transfer>(life(3)).when(authorise(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
         // What replaces a signed attempt costs more.
-        given::<Transfer>(life(steps)).when(authorise(2, 5)).then_refused(Rule::AttemptState);
+        given::<Transfer>(life(steps)).when(authorise(2, 5)).then_refused(ErrorCode::AttemptState);
         given::<Transfer>(life(steps)).when(authorise(2, 6)).then([attempt(2, 6).into()]);
     }
-    given::<Transfer>(life(6)).when(authorise(2, 6)).then_refused(Rule::TransferState);
+    given::<Transfer>(life(6)).when(authorise(2, 6)).then_refused(ErrorCode::TransferState);
     given::<Transfer>(life(6)).cannot_be_followed_by(attempt(2, 10));
 }
 
@@ -173,11 +173,11 @@ fn each_signer_refuses_the_current_attempt_once() {
     let refusal = |attempt| AttemptRefused {
         attempt,
         signer: SignerId(Uuid::from_u128(9)),
-        rule: Rule::SignerPolicy,
+        rule: ErrorCode::SignerPolicy,
         reason: "reason".to_owned(),
     };
     let record = |attempt| Command::RecordRefusal(refusal(attempt));
-    given::<Transfer>(life(3)).when(record(2)).then_refused(Rule::AttemptState);
+    given::<Transfer>(life(3)).when(record(2)).then_refused(ErrorCode::AttemptState);
     let once = given::<Transfer>(life(3)).when(record(1)).then([refusal(1).into()]);
     assert_eq!(once.decide(record(1)), Ok(vec![]));
 }
@@ -186,11 +186,11 @@ fn each_signer_refuses_the_current_attempt_once() {
 fn a_confirmed_payment_has_the_approved_amount_and_fee() {
     for steps in [4, 5] {
         let confirm = |attempt, paid, fee| Command::Confirm(confirmed(attempt, paid, fee));
-        given::<Transfer>(life(steps)).when(confirm(1, 99, 5)).then_refused(Rule::AmountInvalid);
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(Rule::FeeCap);
-        given::<Transfer>(life(steps)).when(confirm(2, 100, 5)).then_refused(Rule::AttemptState);
+        given::<Transfer>(life(steps)).when(confirm(1, 99, 5)).then_refused(ErrorCode::AmountInvalid);
+        given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::FeeCap);
+        given::<Transfer>(life(steps)).when(confirm(2, 100, 5)).then_refused(ErrorCode::AttemptState);
         // Below the transfer's fee cap, but more than the attempt may cost.
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(Rule::FeeCap);
+        given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::FeeCap);
         given::<Transfer>(life(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
     }
 }
@@ -204,15 +204,15 @@ fn a_transfer_fails_before_its_signature_or_on_its_chain() {
     };
     for steps in [2, 3] {
         given::<Transfer>(life(steps)).when(fail()).then([failed()]);
-        given::<Transfer>(life(steps)).when(on_chain(1, 1)).then_refused(Rule::TransferState);
+        given::<Transfer>(life(steps)).when(on_chain(1, 1)).then_refused(ErrorCode::TransferState);
     }
     for steps in [4, 5] {
-        given::<Transfer>(life(steps)).when(fail()).then_refused(Rule::TransferState);
-        given::<Transfer>(life(steps)).when(on_chain(2, 1)).then_refused(Rule::AttemptState);
-        given::<Transfer>(life(steps)).when(on_chain(1, 11)).then_refused(Rule::FeeCap);
+        given::<Transfer>(life(steps)).when(fail()).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(life(steps)).when(on_chain(2, 1)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(life(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::FeeCap);
         given::<Transfer>(life(steps)).when(on_chain(1, 10)).then([failed()]);
     }
-    given::<Transfer>(life(1)).when(fail()).then_refused(Rule::TransferState);
+    given::<Transfer>(life(1)).when(fail()).then_refused(ErrorCode::TransferState);
 }
 
 #[test]
@@ -222,20 +222,20 @@ fn a_transfer_cannot_be_cancelled_once_signing_starts() {
         given::<Transfer>(life(steps)).when(cancel(MAKER)).then([Cancelled {}.into()]);
         given::<Transfer>(life(steps)).when(Command::Expire).then([Expired {}.into()]);
         let other = PersonId(Uuid::from_u128(99));
-        given::<Transfer>(life(steps)).when(cancel(other)).then_refused(Rule::NotTheMaker);
+        given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheMaker);
     }
     given::<Transfer>(life(1)).when(Command::Reject).then([Rejected {}.into()]);
-    given::<Transfer>(life(2)).when(Command::Reject).then_refused(Rule::TransferState);
+    given::<Transfer>(life(2)).when(Command::Reject).then_refused(ErrorCode::TransferState);
     for steps in 3..=6 {
-        given::<Transfer>(life(steps)).when(cancel(MAKER)).then_refused(Rule::TransferState);
-        given::<Transfer>(life(steps)).when(Command::Expire).then_refused(Rule::TransferState);
+        given::<Transfer>(life(steps)).when(cancel(MAKER)).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(life(steps)).when(Command::Expire).then_refused(ErrorCode::TransferState);
     }
 }
 
 #[test]
 fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
     let undone = Reorganised { block: block() };
-    given::<Transfer>(life(5)).when(Command::Reorganise).then_refused(Rule::TransferState);
+    given::<Transfer>(life(5)).when(Command::Reorganise).then_refused(ErrorCode::TransferState);
     let again = given::<Transfer>(life(6)).when(Command::Reorganise).then([undone.into()]);
     assert_eq!(again.name(), "broadcast");
     assert_eq!(
@@ -245,7 +245,7 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
     // Its approvals are used up, so nobody signs another payment.
     let raised = FeeCapRaised { proposal: PROPOSAL, fee_cap: Amount::new(20) };
     for command in [Command::Authorise(attempt(2, 6)), Command::RaiseFeeCap(raised)] {
-        assert_eq!(again.decide(command).map_err(|refusal| refusal.rule), Err(Rule::TransferState));
+        assert_eq!(again.decide(command).map_err(|refusal| refusal.rule), Err(ErrorCode::TransferState));
     }
     let settled = given::<Transfer>(life(6)).when(Command::Settle).then([Settled {}.into()]);
     assert_eq!(settled, Transfer::Closed(Closed::Confirmed));

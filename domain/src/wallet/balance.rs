@@ -11,7 +11,7 @@ use super::{
     },
     funds::Spent,
 };
-use crate::{AddressPath, Amount, Asset, DepositId, Refusal, Rule, Sums, TransferId};
+use crate::{AddressPath, Amount, Asset, DepositId, Refusal, ErrorCode, Sums, TransferId};
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
@@ -204,7 +204,7 @@ impl Balance {
 
     pub(super) fn reservation(&self, transfer: TransferId) -> Result<&Reservation, Refusal> {
         self.reserved.get(&transfer).ok_or_else(|| {
-            Refusal::new(Rule::WalletReserved, "nothing is reserved for this transfer")
+            Refusal::new(ErrorCode::WalletReserved, "nothing is reserved for this transfer")
         })
     }
 
@@ -275,7 +275,7 @@ impl Balance {
     pub(super) fn receive(&self, received: FundsReceived) -> Result<Vec<WalletEvent>, Refusal> {
         if self.total(received.asset).checked_add(received.amount).is_none() {
             let reason = "the balance would be more than the ledger can hold (2^128 base units)";
-            return Rule::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reason);
         }
         Ok(vec![received.into()])
     }
@@ -284,7 +284,7 @@ impl Balance {
         let balance = self.at(reversed.path).of(reversed.asset);
         if balance.missing.checked_add(reversed.amount).is_none() {
             let reason = "the shortfall would be more than the ledger can hold (2^128 base units)";
-            return Rule::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reason);
         }
         Ok(vec![reversed.into()])
     }
@@ -299,21 +299,21 @@ impl Balance {
                 Some(nonce) => format!("this transfer already has account nonce {nonce}"),
                 None => "other funds are reserved for this transfer".to_owned(),
             };
-            return Rule::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reason);
         }
         let next = self.at(reserved.from).lowest_nonce();
         if reserved.account_nonce.is_some_and(|nonce| nonce != next) {
-            return Rule::WalletReserved.refuse(format!("the next account nonce is {next}"));
+            return ErrorCode::WalletReserved.refuse(format!("the next account nonce is {next}"));
         }
         if reserved.account_nonce == Some(u64::MAX) {
-            return Rule::WalletReserved.refuse("no transaction can have this nonce (EIP-2681)");
+            return ErrorCode::WalletReserved.refuse("no transaction can have this nonce (EIP-2681)");
         }
         for (asset, sum) in &reserved.sums {
             let free = self.at(wanted.payer(*asset)).of(*asset).free();
             if *sum > free {
                 let reason =
                     format!("payment and fee cap need {sum} of {asset}, but only {free} is free");
-                return Rule::WalletFunds.refuse(reason);
+                return ErrorCode::WalletFunds.refuse(reason);
             }
         }
         Ok(vec![reserved.into()])
@@ -336,7 +336,7 @@ impl Balance {
         let before = |asset: &Asset| reservation.sums.get(asset).copied().unwrap_or_default();
         let is_more = raised.sums.iter().all(|(asset, sum)| *sum >= before(asset));
         if !is_more || raised.sums == reservation.sums {
-            return Rule::WalletReserved.refuse("as much is already reserved");
+            return ErrorCode::WalletReserved.refuse("as much is already reserved");
         }
         for (asset, sum) in &raised.sums {
             let more = sum.checked_sub(before(asset));
@@ -344,7 +344,7 @@ impl Balance {
             if more.is_none_or(|more| more > free) {
                 let reason =
                     format!("{sum} of {asset} would be reserved, but only {free} more is free");
-                return Rule::WalletFunds.refuse(reason);
+                return ErrorCode::WalletFunds.refuse(reason);
             }
         }
         Ok(vec![raised.into()])

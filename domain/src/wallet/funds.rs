@@ -10,7 +10,7 @@ use super::{
     free_coins::FreeCoins,
 };
 use crate::{
-    Address, Amount, Asset, FundsModel, Refusal, Rule, Spends, Sums, TransferId, Txid,
+    Address, Amount, Asset, FundsModel, Refusal, ErrorCode, Spends, Sums, TransferId, Txid,
     transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
@@ -106,7 +106,7 @@ impl Funds {
     pub fn coins(&self) -> Result<&Coins, Refusal> {
         match self {
             Self::Coins(coins) => Ok(coins),
-            Self::Balance(_) => Rule::WalletState.refuse("this wallet's network has no UTXOs"),
+            Self::Balance(_) => ErrorCode::WalletState.refuse("this wallet's network has no UTXOs"),
         }
     }
 
@@ -114,7 +114,7 @@ impl Funds {
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
-            Self::Coins(_) => Rule::WalletState.refuse("this wallet's network has no accounts"),
+            Self::Coins(_) => ErrorCode::WalletState.refuse("this wallet's network has no accounts"),
         }
     }
 
@@ -263,7 +263,7 @@ impl Funds {
         if let (Self::Coins(coins), Spent::Utxos(spent)) = (self, &restored.spent)
             && let Some(coin) = spent.iter().find(|coin| coins.lists(&coin.outpoint))
         {
-            return Rule::WalletReserved.refuse(format!(
+            return ErrorCode::WalletReserved.refuse(format!(
                 "the UTXO {} was added to the wallet again after this transfer spent it: revert that deposit first",
                 coin.outpoint
             ));
@@ -284,7 +284,7 @@ impl Funds {
                 if lost.is_empty()
                     || lost.iter().any(|outpoint| !reservation.contains_key(outpoint))
                 {
-                    return Rule::WalletReserved.refuse(
+                    return ErrorCode::WalletReserved.refuse(
                         "name the UTXOs that are reserved for this transfer and that others have \
                          spent",
                     );
@@ -294,7 +294,7 @@ impl Funds {
                 Ok(removed.chain([UtxosReleased { transfer }.into()]).collect())
             }
             Self::Balance(_) if !lost.is_empty() => {
-                Rule::WalletReserved.refuse("name no UTXOs: this wallet's network has none")
+                ErrorCode::WalletReserved.refuse("name no UTXOs: this wallet's network has none")
             }
             Self::Balance(_) => self.spend(transfer, Sums::new()),
         }
@@ -312,7 +312,7 @@ impl Funds {
 impl Coins {
     fn reservation(&self, transfer: TransferId) -> Result<&BTreeMap<OutPoint, Coin>, Refusal> {
         self.reserved.get(&transfer).ok_or_else(|| {
-            Refusal::new(Rule::WalletReserved, "no UTXOs are reserved for this transfer")
+            Refusal::new(ErrorCode::WalletReserved, "no UTXOs are reserved for this transfer")
         })
     }
 
@@ -329,11 +329,11 @@ impl Coins {
     pub(super) fn add(&self, coin: Coin) -> Result<Vec<WalletEvent>, Refusal> {
         if self.contains(&coin.outpoint) {
             let reason = format!("the wallet already has the UTXO {}", coin.outpoint);
-            return Rule::WalletState.refuse(reason);
+            return ErrorCode::WalletState.refuse(reason);
         }
         if !self.free.has_room_for(&coin) {
             let reason = "the UTXOs would be more than the ledger can hold (2^128 base units)";
-            return Rule::AmountInvalid.refuse(reason);
+            return ErrorCode::AmountInvalid.refuse(reason);
         }
         Ok(vec![UtxoAdded { utxo: coin }.into()])
     }
@@ -356,13 +356,13 @@ impl Coins {
             }
             let reason = "other UTXOs are reserved for this transfer: each attempt must spend the \
                            same";
-            return Rule::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reason);
         }
         if wanted.is_empty() || wanted.len() != reserved.outpoints.len() {
-            return Rule::WalletReserved.refuse("name at least one UTXO, and none twice");
+            return ErrorCode::WalletReserved.refuse("name at least one UTXO, and none twice");
         }
         if let Some(taken) = wanted.iter().find(|outpoint| !self.free.contains_key(**outpoint)) {
-            return Rule::WalletReserved.refuse(format!("the UTXO {taken} is not free"));
+            return ErrorCode::WalletReserved.refuse(format!("the UTXO {taken} is not free"));
         }
         Ok(vec![reserved.into()])
     }

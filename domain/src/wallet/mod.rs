@@ -19,7 +19,7 @@ pub use tier::{Holders, Tier};
 
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, Branch, Corrupt, FundsModel, Intent,
-    KeyId, Network, Refusal, Rule, Sums, Timestamp, Tokens, TransferId, WalletId, max_move_cost,
+    KeyId, Network, Refusal, ErrorCode, Sums, Timestamp, Tokens, TransferId, WalletId, max_move_cost,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,7 +100,7 @@ impl Wallet {
 
     /// Refuses if there is no such wallet.
     pub fn holding(&self) -> Result<&Holding, Refusal> {
-        self.0.as_ref().ok_or_else(|| Refusal::new(Rule::WalletState, "there is no such wallet"))
+        self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
     }
 
     /// Notes that a transfer brings gas to this address, if it does, so that no other one does for the same deposit.
@@ -134,7 +134,7 @@ impl Holding {
     /// Refuses if no quorum has approved a rotation.
     pub fn rotation(&self) -> Result<&RotationApproved, Refusal> {
         self.rotation.as_ref().ok_or_else(|| {
-            Refusal::new(Rule::InternalMove, "no quorum has agreed that this wallet is rotated")
+            Refusal::new(ErrorCode::InternalMove, "no quorum has agreed that this wallet is rotated")
         })
     }
 
@@ -173,7 +173,7 @@ impl Holding {
         let Some(approved) = &self.rotation else { return Ok(()) };
         let successor = approved.rotation.successor;
         let reason = format!("the wallet was rotated: its successor is wallet {successor}");
-        Rule::WalletRotated.refuse(reason)
+        ErrorCode::WalletRotated.refuse(reason)
     }
 
     /// Another rotation to the same successor can let sweeps cost more. Another successor is
@@ -182,7 +182,7 @@ impl Holding {
         let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
         if earlier == Some(approved.rotation) {
             let reason = "the wallet is already rotated on exactly these terms";
-            return Rule::WalletRotated.refuse(reason);
+            return ErrorCode::WalletRotated.refuse(reason);
         }
         if earlier.is_some_and(|earlier| earlier.successor != approved.rotation.successor) {
             self.check_not_rotated()?;
@@ -200,11 +200,11 @@ impl Holding {
             } else {
                 format!("transactions on {network} have no account nonces")
             };
-            return Rule::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reason);
         }
         if has_nonces && reserved.own_pays_fee {
             let reason = format!("on {network} the sender of a transaction pays its fee");
-            return Rule::WalletReserved.refuse(reason);
+            return ErrorCode::WalletReserved.refuse(reason);
         }
         balance.reserve(reserved)
     }
@@ -217,23 +217,23 @@ impl Holding {
         }
         if is_deposit != derived.account.is_some() {
             let reason = "deposit addresses belong to an account, change addresses to none";
-            return Rule::AddressState.refuse(reason);
+            return ErrorCode::AddressState.refuse(reason);
         }
         if !is_deposit && !self.network.funds().has_utxos() {
             let reason = format!(
                 "transactions on {} have no change, so they need no change address",
                 self.network
             );
-            return Rule::AddressState.refuse(reason);
+            return ErrorCode::AddressState.refuse(reason);
         }
         let next = self.addresses.next_index(branch);
         if self.addresses.contains_key(&derived.address) || index != next {
             let reason = format!("the next address must be a new one, with index {next}");
-            return Rule::AddressState.refuse(reason);
+            return ErrorCode::AddressState.refuse(reason);
         }
         // From 2^31 on, BIP 32 has only hardened children, whose public keys can't be derived.
         if index >= 1 << 31 {
-            return Rule::AddressState.refuse("the branch has no further addresses");
+            return ErrorCode::AddressState.refuse("the branch has no further addresses");
         }
         Ok(vec![derived.into()])
     }
@@ -247,7 +247,7 @@ impl Aggregate for Wallet {
     fn decide(&self, command: Command) -> Result<Vec<WalletEvent>, Refusal> {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
-            Command::Create(_) => Rule::IdTaken.refuse("there is a wallet with this id already"),
+            Command::Create(_) => ErrorCode::IdTaken.refuse("there is a wallet with this id already"),
             Command::Derive(derived) => self.holding()?.derive(derived),
             Command::AddCoin(coin) => self.holding()?.funds.coins()?.add(coin),
             Command::RemoveCoin(outpoint) => Ok(self.holding()?.funds.coins()?.remove(outpoint)),

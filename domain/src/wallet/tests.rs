@@ -86,8 +86,8 @@ fn a_wallet_is_created_once_and_first() {
         tier: Tier::Hot,
     };
     given::<Wallet>([]).when(Command::Create(create.clone())).then([create.clone().into()]);
-    given::<Wallet>(coins([])).when(Command::Create(create)).then_refused(Rule::IdTaken);
-    given::<Wallet>([]).when(Command::AddCoin(coin(1))).then_refused(Rule::WalletState);
+    given::<Wallet>(coins([])).when(Command::Create(create)).then_refused(ErrorCode::IdTaken);
+    given::<Wallet>([]).when(Command::AddCoin(coin(1))).then_refused(ErrorCode::WalletState);
     given::<Wallet>([]).cannot_be_followed_by(added(1));
     given::<Wallet>(coins([])).cannot_be_followed_by(created(Network::LITECOIN_REGTEST));
 }
@@ -101,10 +101,10 @@ fn each_branch_counts_its_own_addresses() {
     for wrong in [derived(Branch::Deposit, 0), derived(Branch::Deposit, 2)] {
         given::<Wallet>(history.clone())
             .when(Command::Derive(wrong))
-            .then_refused(Rule::AddressState);
+            .then_refused(ErrorCode::AddressState);
     }
     let nobodys = AddressDerived { account: None, ..derived(Branch::Deposit, 1) };
-    given::<Wallet>(history).when(Command::Derive(nobodys)).then_refused(Rule::AddressState);
+    given::<Wallet>(history).when(Command::Derive(nobodys)).then_refused(ErrorCode::AddressState);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn only_networks_with_outputs_have_change_addresses() {
     given::<Wallet>(history.clone()).when(Command::Derive(next.clone())).then([next.into()]);
     given::<Wallet>(history)
         .when(Command::Derive(derived(Branch::Change, 0)))
-        .then_refused(Rule::AddressState);
+        .then_refused(ErrorCode::AddressState);
 }
 
 #[test]
@@ -122,10 +122,10 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
     let clients = FundsReceived { path: AddressPath::deposit(1), ..of_asset(ETH, 50) };
     let history = balance([received(100), clients.into(), nonce(1, 0, 40).into()]);
     let ask = Command::ReserveNonce;
-    given::<Wallet>(history.clone()).when(ask(elsewhere(2, 0, 51))).then_refused(Rule::WalletFunds);
+    given::<Wallet>(history.clone()).when(ask(elsewhere(2, 0, 51))).then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history.clone())
         .when(ask(elsewhere(2, 1, 50)))
-        .then_refused(Rule::WalletReserved);
+        .then_refused(ErrorCode::WalletReserved);
     let wallet =
         given::<Wallet>(history).when(ask(elsewhere(2, 0, 50))).then([elsewhere(2, 0, 50).into()]);
     assert_eq!(left(&wallet), (60, 40, 1), "transfers spend what is at its own address");
@@ -136,10 +136,10 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
 
 #[test]
 fn a_wallet_has_utxos_or_a_balance_depending_on_its_network() {
-    given::<Wallet>(balance([])).when(Command::AddCoin(coin(1))).then_refused(Rule::WalletState);
+    given::<Wallet>(balance([])).when(Command::AddCoin(coin(1))).then_refused(ErrorCode::WalletState);
     given::<Wallet>(coins([]))
         .when(Command::ReserveNonce(nonce(1, 0, 1)))
-        .then_refused(Rule::WalletState);
+        .then_refused(ErrorCode::WalletState);
     given::<Wallet>(coins([])).cannot_be_followed_by(received(1));
     given::<Wallet>(balance([])).cannot_be_followed_by(added(1));
 }
@@ -149,10 +149,10 @@ fn a_utxo_is_added_once() {
     given::<Wallet>(coins([])).when(Command::AddCoin(coin(1))).then([added(1)]);
     given::<Wallet>(coins([added(1)]))
         .when(Command::AddCoin(coin(1)))
-        .then_refused(Rule::WalletState);
+        .then_refused(ErrorCode::WalletState);
     given::<Wallet>(coins([added(1), reserve(1, &[1]).into()]))
         .when(Command::AddCoin(coin(1)))
-        .then_refused(Rule::WalletState);
+        .then_refused(ErrorCode::WalletState);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_utxo_is_reserved_once() {
     given::<Wallet>(history.clone()).when(ask(1, &[1])).then_nothing();
     given::<Wallet>(history.clone()).when(ask(2, &[2])).then([reserve(2, &[2]).into()]);
     for (n, wrong) in [(1, &[2][..]), (2, &[1]), (2, &[]), (2, &[2, 2]), (2, &[2, 1]), (2, &[9])] {
-        given::<Wallet>(history.clone()).when(ask(n, wrong)).then_refused(Rule::WalletReserved);
+        given::<Wallet>(history.clone()).when(ask(n, wrong)).then_refused(ErrorCode::WalletReserved);
     }
     given::<Wallet>(history).cannot_be_followed_by(reserve(2, &[1]));
 }
@@ -180,9 +180,9 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
         .when(spend(1))
         .then([UtxosSpent { transfer: transfer(1) }.into()]);
     let again = over.decide(Command::ReserveCoins(reserve(2, &[1])));
-    assert_eq!(again.map_err(|refusal| refusal.rule), Err(Rule::WalletReserved));
-    given::<Wallet>(history.clone()).when(release(2)).then_refused(Rule::WalletReserved);
-    given::<Wallet>(history).when(spend(2)).then_refused(Rule::WalletReserved);
+    assert_eq!(again.map_err(|refusal| refusal.rule), Err(ErrorCode::WalletReserved));
+    given::<Wallet>(history.clone()).when(release(2)).then_refused(ErrorCode::WalletReserved);
+    given::<Wallet>(history).when(spend(2)).then_refused(ErrorCode::WalletReserved);
 }
 
 #[test]
@@ -205,9 +205,9 @@ fn account_nonces_are_taken_in_order_and_once() {
     for (n, wrong, units) in [(1, 0, 41), (1, 1, 40), (2, 0, 1), (2, 2, 1)] {
         given::<Wallet>(history.clone())
             .when(ask(n, wrong, units))
-            .then_refused(Rule::WalletReserved);
+            .then_refused(ErrorCode::WalletReserved);
     }
-    given::<Wallet>(history.clone()).when(ask(2, 1, 61)).then_refused(Rule::WalletFunds);
+    given::<Wallet>(history.clone()).when(ask(2, 1, 61)).then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history).cannot_be_followed_by(nonce(2, 0, 1));
 }
 
@@ -217,7 +217,7 @@ fn a_released_nonce_is_taken_first() {
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
     let ask = |nonce_| Command::ReserveNonce(nonce(3, nonce_, 60));
-    given::<Wallet>(history.clone()).when(ask(2)).then_refused(Rule::WalletReserved);
+    given::<Wallet>(history.clone()).when(ask(2)).then_refused(ErrorCode::WalletReserved);
     given::<Wallet>(history).when(ask(0)).then([nonce(3, 0, 60).into()]);
 }
 
@@ -259,7 +259,7 @@ fn nonces_that_others_have_used_are_skipped() {
     let end = u64::MAX;
     let wallet = given::<Wallet>(history).when(skip(end)).then([skipped(end)]);
     let last = wallet.decide(Command::ReserveNonce(nonce(3, end, 1)));
-    assert_eq!(last.map_err(|refusal| refusal.rule), Err(Rule::WalletReserved));
+    assert_eq!(last.map_err(|refusal| refusal.rule), Err(ErrorCode::WalletReserved));
 }
 
 /// The rest is free.
@@ -271,7 +271,7 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
         coins: n.iter().map(|n| outpoint(*n)).collect(),
     };
     for wrong in [vec![], vec![3], vec![1, 3]] {
-        given::<Wallet>(history.clone()).when(lose(&wrong)).then_refused(Rule::WalletReserved);
+        given::<Wallet>(history.clone()).when(lose(&wrong)).then_refused(ErrorCode::WalletReserved);
     }
     let removed = UtxoRemoved { outpoint: outpoint(1) };
     let released = UtxosReleased { transfer: transfer(1) };
@@ -321,7 +321,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
         BalanceReserved { transfer, from: client, account_nonce, own_pays_fee: true, sums };
     let numbered = BalanceReserved { account_nonce: Some(0), ..reserved.clone() };
     let alone = BalanceReserved { own_pays_fee: false, ..reserved.clone() };
-    for (wrong, rule) in [(numbered, Rule::WalletReserved), (alone, Rule::WalletFunds)] {
+    for (wrong, rule) in [(numbered, ErrorCode::WalletReserved), (alone, ErrorCode::WalletFunds)] {
         given::<Wallet>(history.clone()).when(Command::ReserveNonce(wrong)).then_refused(rule);
     }
     let wallet = given::<Wallet>(history)
@@ -350,7 +350,7 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     for too_much in [both(51, 10), both(50, 101)] {
         given::<Wallet>(history.clone())
             .when(Command::ReserveNonce(reserve(too_much)))
-            .then_refused(Rule::WalletFunds);
+            .then_refused(ErrorCode::WalletFunds);
     }
     let reserved = reserve(both(50, 40));
     let ask = Command::ReserveNonce(reserved.clone());
@@ -387,7 +387,7 @@ fn an_overflow_is_refused() {
     let more = of_asset(ETH, 1);
     given::<Wallet>(balance([received(u128::MAX)]))
         .when(Command::Receive(more))
-        .then_refused(Rule::AmountInvalid);
+        .then_refused(ErrorCode::AmountInvalid);
 }
 
 #[test]

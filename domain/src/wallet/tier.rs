@@ -2,7 +2,7 @@
 //! colder tier than these participants allow is refused.
 
 use crate::{
-    KeyId, Refusal, Rule, SignerId, State,
+    KeyId, Refusal, ErrorCode, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, Ceremony, Key, KeyRequest},
     text::named_enum,
@@ -87,7 +87,7 @@ impl Holders {
              are enough: {remedy}",
             tier.name()
         );
-        Rule::WalletTier.refuse(reason)
+        ErrorCode::WalletTier.refuse(reason)
     }
 
     /// How many witnesses any two checkpoints must have in common before this key is used

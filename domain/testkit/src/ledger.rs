@@ -3,7 +3,7 @@
 use crate::{builders, genesis::genesis_command};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Event, Head, PersonId, ProposalId, Recorded, Refusal, Rule, State, Stream, Timestamp,
+    Command, Event, Head, PersonId, ProposalId, Recorded, Refusal, ErrorCode, State, Stream, Timestamp,
     account::LedgerAccount,
     audit::{Audited, Violation},
     charter::CharterText,
@@ -187,7 +187,7 @@ impl TestLedger {
 
     /// Asserts that a command is refused with this error code.
     #[track_caller]
-    pub fn refused(&mut self, command: Command, rule: Rule) {
+    pub fn refused(&mut self, command: Command, rule: ErrorCode) {
         match self.execute(command.clone()) {
             Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
             Ok(events) => panic!("{command:?} was not refused but gave {events:?}"),

@@ -4,7 +4,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Command, Rule, Spends,
+    Amount, Command, ErrorCode, Spends,
     transfer::{Abstention, AttemptRefused},
     wallet::Funds,
 };
@@ -20,14 +20,14 @@ fn status(ledger: &TestLedger, n: u8) -> &'static str {
 #[test]
 fn attempts_are_numbered_and_all_spend_the_same() {
     let mut ledger = TestLedger::funded();
-    ledger.refused(ledger.attempt(1, 1), Rule::TransferState);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TransferState);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(ledger.attempt(1, 1), Rule::TransferState);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TransferState);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-    ledger.refused(ledger.attempt(1, 2), Rule::AttemptState);
+    ledger.refused(ledger.attempt(1, 2), ErrorCode::AttemptState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.execute(ledger.attempt(1, 1)), Ok(vec![]), "a repeated step is no news");
-    ledger.refused(ledger.attempt(1, 3), Rule::AttemptState);
+    ledger.refused(ledger.attempt(1, 3), ErrorCode::AttemptState);
     let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
@@ -37,10 +37,10 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
     ledger.refused(
         Command::AuthoriseAttempt { transfer, attempt, spends: other },
-        Rule::WalletReserved,
+        ErrorCode::WalletReserved,
     );
     ledger.execute(ledger.attempt(1, 2)).unwrap();
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::AttemptState);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
     assert_eq!(ledger.authorised(1, 2), Ok(()));
 }
 
@@ -58,7 +58,7 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     };
     let commands = [vec![], vec![1], vec![1, 1], vec![1, 4], vec![1, 2, 3]].map(wrong);
     for command in commands {
-        ledger.refused(command, Rule::AttemptState);
+        ledger.refused(command, ErrorCode::AttemptState);
     }
     let Command::AuthoriseAttempt { transfer, attempt, spends } = ledger.attempt(1, 1) else {
         unreachable!()
@@ -68,11 +68,11 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     let spend = spends.clone();
     ledger.refused(
         Command::AuthoriseAttempt { transfer, attempt: other, spends: spend },
-        Rule::KeyState,
+        ErrorCode::KeyState,
     );
     let mut other = attempt;
     other.fee = Amount::new(1_001);
-    ledger.refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, Rule::FeeCap);
+    ledger.refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::FeeCap);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_coin_or_account_nonce_is_set_aside_once() {
             unreachable!()
         };
         let steal = Command::AuthoriseAttempt { transfer, attempt, spends };
-        ledger.refused(steal, Rule::WalletReserved);
+        ledger.refused(steal, ErrorCode::WalletReserved);
         ledger.execute(ledger.attempt(second, 1)).unwrap();
     }
     ledger.approve_transfer(5, LTC_WALLET, 1_000);
@@ -100,8 +100,8 @@ fn a_coin_or_account_nonce_is_set_aside_once() {
         let attempt = attempt.clone();
         let command = Command::AuthoriseAttempt { transfer, attempt, spends: spends.clone() };
         let rule = match spends {
-            Spends::Utxos(_) => Rule::WalletReserved,
-            Spends::AccountNonce(_) | Spends::Balance { .. } => Rule::WalletState,
+            Spends::Utxos(_) => ErrorCode::WalletReserved,
+            Spends::AccountNonce(_) | Spends::Balance { .. } => ErrorCode::WalletState,
         };
         ledger.refused(command, rule);
     }
@@ -116,7 +116,7 @@ fn a_wallet_pays_no_more_than_it_has() {
     ledger.approve_transfer(2, ETH_WALLET, 890_000);
     let deposit = seen(ETH_WALLET, 3, 600_000).0;
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    ledger.refused(ledger.attempt(2, 1), Rule::WalletFunds);
+    ledger.refused(ledger.attempt(2, 1), ErrorCode::WalletFunds);
 }
 
 #[test]
@@ -128,11 +128,11 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
         refused: AttemptRefused {
             attempt,
             signer: signer(1),
-            rule: Rule::SignerIntentMismatch,
+            rule: ErrorCode::SignerIntentMismatch,
             reason: "the fee".to_owned(),
         },
     };
-    ledger.refused(refuse(2), Rule::AttemptState);
+    ledger.refused(refuse(2), ErrorCode::AttemptState);
     assert_eq!(ledger.execute(refuse(1)).unwrap().len(), 1);
     assert_eq!(ledger.execute(refuse(1)), Ok(vec![]));
 }
@@ -141,22 +141,22 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
 fn the_chains_steps_come_in_order_and_may_be_repeated() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.refused(broadcast(1, 1), Rule::TransferState);
-    ledger.refused(confirm(1, 1, 1_000, None), Rule::TransferState);
-    ledger.refused(signed(1, 2), Rule::AttemptState);
+    ledger.refused(broadcast(1, 1), ErrorCode::TransferState);
+    ledger.refused(confirm(1, 1, 1_000, None), ErrorCode::TransferState);
+    ledger.refused(signed(1, 2), ErrorCode::AttemptState);
     ledger.execute(signed(1, 1)).unwrap();
     assert_eq!(ledger.execute(signed(1, 1)), Ok(vec![]));
     // After a signature, the next attempt must cost more. This one costs the same.
-    ledger.refused(ledger.attempt(1, 2), Rule::AttemptState);
-    ledger.refused(fail(1), Rule::TransferState);
-    ledger.refused(broadcast(1, 2), Rule::AttemptState);
+    ledger.refused(ledger.attempt(1, 2), ErrorCode::AttemptState);
+    ledger.refused(fail(1), ErrorCode::TransferState);
+    ledger.refused(broadcast(1, 2), ErrorCode::AttemptState);
     ledger.execute(broadcast(1, 1)).unwrap();
     assert_eq!(ledger.execute(broadcast(1, 1)), Ok(vec![]));
-    ledger.refused(confirm(1, 2, 1_000, None), Rule::AttemptState);
+    ledger.refused(confirm(1, 2, 1_000, None), ErrorCode::AttemptState);
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     assert_eq!(ledger.execute(confirm(1, 1, 1_000, None)), Ok(vec![]));
-    ledger.refused(fail(1), Rule::TransferState);
-    ledger.refused(signed(9, 1), Rule::TransferState);
+    ledger.refused(fail(1), ErrorCode::TransferState);
+    ledger.refused(signed(9, 1), ErrorCode::TransferState);
 }
 
 #[test]
@@ -164,14 +164,14 @@ fn only_the_approved_payment_can_confirm() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
-    ledger.refused(confirm(1, 1, 999, None), Rule::AmountInvalid);
-    ledger.refused(confirm(1, 1, 1_001, None), Rule::AmountInvalid);
+    ledger.refused(confirm(1, 1, 999, None), ErrorCode::AmountInvalid);
+    ledger.refused(confirm(1, 1, 1_001, None), ErrorCode::AmountInvalid);
     let Command::ConfirmTransfer { transfer, mut confirmed, change } = confirm(1, 1, 1_000, None)
     else {
         unreachable!()
     };
     confirmed.fee = Amount::new(1_001);
-    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::FeeCap);
+    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::FeeCap);
 }
 
 /// These are the signers that any of its attempts named.
@@ -192,7 +192,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
         vec![forged, promise(3)],
         vec![promise(1), other],
     ] {
-        ledger.refused(fail_with(1, few), Rule::TransferAbstentions);
+        ledger.refused(fail_with(1, few), ErrorCode::TransferAbstentions);
     }
     let mut again = ledger.clone();
     let Command::AuthoriseAttempt { transfer, mut attempt, spends } = again.attempt(1, 2) else {
@@ -200,7 +200,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     };
     attempt.signers = vec![signer(1), signer(2)];
     again.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    again.refused(fail_with(1, vec![promise(1), promise(2)]), Rule::TransferAbstentions);
+    again.refused(fail_with(1, vec![promise(1), promise(2)]), ErrorCode::TransferAbstentions);
     again.execute(fail_with(1, vec![promise(1), promise(2), promise(3)])).unwrap();
     ledger.execute(fail_with(1, vec![promise(1), promise(3)])).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
@@ -219,7 +219,7 @@ fn a_failed_transfer_gives_everything_back() {
         assert_eq!(status(&ledger, n), "failed");
         assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "voided");
         assert!(ledger.authorised(n, 1).is_err());
-        ledger.refused(ledger.attempt(n, 1), Rule::TransferState);
+        ledger.refused(ledger.attempt(n, 1), ErrorCode::TransferState);
     }
     assert_eq!(available(&ledger), 1_800_000);
     // The next transfer uses the nonce that was released.
@@ -239,9 +239,9 @@ fn a_transaction_of_the_bitcoin_family_never_fails_on_its_chain() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
-    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.refused(fail_on_chain(1, 1), ErrorCode::TransferState);
     ledger.execute(broadcast(1, 1)).unwrap();
-    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.refused(fail_on_chain(1, 1), ErrorCode::TransferState);
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
 }
 
@@ -249,9 +249,9 @@ fn a_transaction_of_the_bitcoin_family_never_fails_on_its_chain() {
 fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
-    ledger.refused(fail_on_chain(1, 1), Rule::TransferState);
+    ledger.refused(fail_on_chain(1, 1), ErrorCode::TransferState);
     ledger.execute(signed(1, 1)).unwrap();
-    ledger.refused(fail_on_chain(1, 2), Rule::AttemptState);
+    ledger.refused(fail_on_chain(1, 2), ErrorCode::AttemptState);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
     let claim = ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap();

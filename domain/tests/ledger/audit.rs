@@ -2,7 +2,7 @@
 //! signer decides each command again, and accepts no entry with what is refused here.
 
 use crate::{commands::*, ledger::*, names::*};
-use strongroom_domain::{Amount, Command, Rule, Timestamp, statement::Answer};
+use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, statement::Answer};
 
 #[test]
 fn an_answer_is_dated_before_its_proposal_expires() {
@@ -12,7 +12,7 @@ fn an_answer_is_dated_before_its_proposal_expires() {
     let answer = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
     let mut late = ledger.clone();
     late.now = expires_at;
-    late.refused(answer.clone(), Rule::ProposalExpiry);
+    late.refused(answer.clone(), ErrorCode::ProposalExpiry);
     ledger.now = Timestamp::from_micros(expires_at.micros() - 1);
     ledger.execute(answer).unwrap();
 }
@@ -29,7 +29,7 @@ fn a_request_does_not_outlive_the_policy() {
     for seconds in [1, 86_400] {
         ledger.clone().execute(ask(seconds)).unwrap();
     }
-    ledger.clone().refused(ask(10 * 86_400), Rule::ProposalExpiry);
+    ledger.clone().refused(ask(10 * 86_400), ErrorCode::ProposalExpiry);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn a_proposal_expires_at_its_time_and_not_before() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let expire = Command::ExpireProposal { proposal: transfer_proposal(1) };
-    ledger.refused(expire.clone(), Rule::ProposalExpiry);
+    ledger.refused(expire.clone(), ErrorCode::ProposalExpiry);
     ledger.wait(3_600);
     ledger.execute(expire).unwrap();
 }
@@ -55,7 +55,7 @@ fn change_comes_from_the_transfers_own_transaction() {
     foreign[0].outpoint.txid = "7".repeat(64).into();
     for change in [foreign, [change.clone(), change].concat()] {
         let confirmed = confirmed.clone();
-        ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::WalletState);
+        ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::WalletState);
     }
     ledger.execute(confirm).unwrap();
 }
@@ -69,7 +69,7 @@ fn a_transfer_that_failed_on_its_chain_keeps_to_its_fee_cap() {
     if let Command::FailTransferOnChain { fee, .. } = &mut failed {
         *fee = Amount::new(1_001);
     }
-    ledger.refused(failed, Rule::FeeCap);
+    ledger.refused(failed, ErrorCode::FeeCap);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
 }
 
@@ -87,5 +87,5 @@ fn approvals_of_a_failed_transfer_do_not_count_for_another_one() {
     };
     let again =
         Command::AnswerProposal { proposal: transfer_proposal(2), answer, approver, key, evidence };
-    ledger.refused(again, Rule::ApprovalSignature);
+    ledger.refused(again, ErrorCode::ApprovalSignature);
 }

@@ -5,7 +5,7 @@
 use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, PersonId, ProposalId, Rule, SignerId, Timestamp,
+    Bytes, Command, PersonId, ProposalId, ErrorCode, SignerId, Timestamp,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
     statement,
 };
@@ -74,12 +74,12 @@ fn backups_and_drills_are_signed_by_the_signer() {
     if let Command::BackUpKey { backed_up, .. } = &mut forged {
         backed_up.officers.swap(0, 1);
     }
-    ledger.refused(forged, Rule::KeyBackup);
+    ledger.refused(forged, ErrorCode::KeyBackup);
     let mut altered = signed_drill(practice(signer(1), ledger.now));
     if let Command::DrillKey { drilled, .. } = &mut altered {
         drilled.officers = vec![ANN, CAT];
     }
-    ledger.refused(altered, Rule::KeyBackup);
+    ledger.refused(altered, ErrorCode::KeyBackup);
 }
 
 /// An older report is refused.
@@ -93,15 +93,15 @@ fn a_repeated_report_changes_nothing() {
     let drill = signed_drill(practice(signer(1), ledger.now));
     ledger.execute(drill.clone()).unwrap();
     assert_eq!(ledger.history.len(), history);
-    ledger.refused(signed_drill(practice(signer(1), taken_at)), Rule::KeyBackup);
+    ledger.refused(signed_drill(practice(signer(1), taken_at)), ErrorCode::KeyBackup);
     let other = BackedUp { threshold: 3, ..report(signer(1), taken_at) };
     let three = vec![Bytes(vec![2; 33]); 3];
-    ledger.refused(signed_backup(BackedUp { commitment: three, ..other }), Rule::KeyBackup);
+    ledger.refused(signed_backup(BackedUp { commitment: three, ..other }), ErrorCode::KeyBackup);
     // A later backup replaces it, and needs its own drill.
     ledger.wait(60);
     ledger.execute(signed_backup(report(signer(1), ledger.now))).unwrap();
     assert!(ledger.state.keys[&FROST_KEY].existing().unwrap().drilled.is_empty());
-    ledger.refused(drill, Rule::KeyBackup);
+    ledger.refused(drill, ErrorCode::KeyBackup);
 }
 
 #[test]
@@ -109,9 +109,9 @@ fn a_report_of_the_future_or_of_last_week_is_refused() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
     // A signer's clock may be 10 minutes ahead.
-    ledger.refused(signed_backup(report(signer(1), now.plus_seconds(601))), Rule::KeyBackup);
+    ledger.refused(signed_backup(report(signer(1), now.plus_seconds(601))), ErrorCode::KeyBackup);
     ledger.wait(8 * 86_400);
-    ledger.refused(signed_backup(report(signer(1), now)), Rule::KeyBackup);
+    ledger.refused(signed_backup(report(signer(1), now)), ErrorCode::KeyBackup);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_backup_has_known_officers_and_needs_two() {
         BackedUp { epoch: 2, ..right() },
         BackedUp { signer: signer(4), ..right() },
     ] {
-        ledger.clone().refused(signed_backup(wrong), Rule::KeyBackup);
+        ledger.clone().refused(signed_backup(wrong), ErrorCode::KeyBackup);
     }
 }
 
@@ -146,7 +146,7 @@ fn a_drill_needs_enough_officers_of_a_current_backup() {
         RecoveryDrilled { epoch: 2, ..right() },
         RecoveryDrilled { signer: signer(2), ..right() },
     ] {
-        ledger.clone().refused(signed_drill(wrong), Rule::KeyBackup);
+        ledger.clone().refused(signed_drill(wrong), ErrorCode::KeyBackup);
     }
 }
 
@@ -154,7 +154,7 @@ fn a_drill_needs_enough_officers_of_a_current_backup() {
 fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     let mut without = TestLedger::funded();
     let ask = restore(&without);
-    without.refused(ask, Rule::KeyBackup);
+    without.refused(ask, ErrorCode::KeyBackup);
     let mut ledger = drilled();
     let ask = restore(&ledger);
     ledger.execute(ask).unwrap();
@@ -166,7 +166,7 @@ fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     let helpers = vec![signer(2), signer(3)];
     let reason = "no officer came".to_owned();
     let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason };
-    ledger.refused(retry, Rule::CeremonyPlan);
+    ledger.refused(retry, ErrorCode::CeremonyPlan);
 }
 
 /// No reader accepts a log in which the server has changed a report.

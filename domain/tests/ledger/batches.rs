@@ -8,7 +8,7 @@ use crate::{
     stuck::{abandon, authorise_return, cancelled, change, pay, sign, transaction_id, undo},
 };
 use strongroom_domain::{
-    Amount, Command, Event, FreezeId, Intent, ProposalId, Rule, Spends, Stream,
+    Amount, Command, Event, FreezeId, Intent, ProposalId, ErrorCode, Spends, Stream,
     account::LedgerAccount,
     freeze::{self, FreezeScope},
     missing_observers,
@@ -182,7 +182,7 @@ fn a_member_has_the_story_of_a_single_payment() {
 fn nobody_pays_more_than_their_fee_cap() {
     for (fee, shares) in [(3, [1, 1, 1]), (901, [400, 100, 401]), (1_600, [1_000, 100, 500])] {
         let mut ledger = approved(&[1_000, 100, 500]);
-        ledger.refused(batch(&[1, 2, 3], 1_601), Rule::FeeCap);
+        ledger.refused(batch(&[1, 2, 3], 1_601), ErrorCode::FeeCap);
         for step in [batch(&[1, 2, 3], fee), sign(BATCH, 1), confirm_batch(1, 3_000, fee)] {
             ledger.execute(step).unwrap();
         }
@@ -200,12 +200,12 @@ fn only_simple_approved_payments_join() {
     ledger.approve_transfer(6, LTC_WALLET, 1_000);
     ledger.execute(ledger.attempt(6, 1)).unwrap();
     for members in [&[][..], &[1, 1], &[1, 3], &[1, 4], &[1, 5], &[1, 6], &[1, 9]] {
-        ledger.refused(batch_spending(BATCH, members, 500, utxo(2)), Rule::TransferState);
+        ledger.refused(batch_spending(BATCH, members, 500, utxo(2)), ErrorCode::TransferState);
     }
-    ledger.refused(batch_spending(2, &[1], 500, utxo(2)), Rule::IdTaken);
-    ledger.refused(batch(&[1, 2], 500), Rule::WalletReserved);
+    ledger.refused(batch_spending(2, &[1], 500, utxo(2)), ErrorCode::IdTaken);
+    ledger.refused(batch(&[1, 2], 500), ErrorCode::WalletReserved);
     freeze_first_member(&mut ledger);
-    ledger.refused(batch_spending(BATCH, &[1, 2], 500, utxo(2)), Rule::Frozen);
+    ledger.refused(batch_spending(BATCH, &[1, 2], 500, utxo(2)), ErrorCode::Frozen);
 }
 
 #[test]
@@ -223,12 +223,12 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
         Command::StopTransfer { transfer: transfer(1), stopped },
         propose(&ledger, abandon(1)).1,
     ] {
-        ledger.refused(command, Rule::TransferState);
+        ledger.refused(command, ErrorCode::TransferState);
     }
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::WalletReserved);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::WalletReserved);
     ledger.execute(sign(BATCH, 1)).unwrap();
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
-    ledger.refused(settle(1), Rule::TransferState);
+    ledger.refused(settle(1), ErrorCode::TransferState);
     assert!(ledger.execute(undo(1)).is_err());
 }
 
@@ -239,7 +239,7 @@ fn a_members_repeated_attempt_reserves_no_utxos() {
     let attempt = ledger.state.transfers[&transfer(1)].attempts().unwrap().current.clone();
     let spends = Spends::Utxos(vec![utxo(2)]);
     let repeated = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
-    ledger.refused(repeated, Rule::TransferState);
+    ledger.refused(repeated, ErrorCode::TransferState);
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
     policy.destinations.pop();
     unlisted.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     for (ledger, rule) in
-        [(&frozen, Rule::Frozen), (&expired, Rule::SignerExpired), (&unlisted, Rule::SignerPolicy)]
+        [(&frozen, ErrorCode::Frozen), (&expired, ErrorCode::SignerExpired), (&unlisted, ErrorCode::SignerPolicy)]
     {
         let refusal = ledger.authorised(BATCH, 1).unwrap_err();
         assert_eq!(refusal.rule, rule, "{refusal}");
@@ -265,11 +265,11 @@ fn signers_check_each_member_and_name_the_bad_one() {
 #[test]
 fn members_of_an_unsigned_batch_are_paid_alone() {
     let mut ledger = signing();
-    ledger.refused(fail(BATCH), Rule::TransferAbstentions);
+    ledger.refused(fail(BATCH), ErrorCode::TransferAbstentions);
     ledger.execute(ledger.fail(BATCH)).unwrap();
     assert_eq!(states(&ledger), ["approved"; 3]);
     check_books(&ledger, 0, 6_000);
-    ledger.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), Rule::TransferState);
+    ledger.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.authorised(1, 1).unwrap();
 }
@@ -277,9 +277,9 @@ fn members_of_an_unsigned_batch_are_paid_alone() {
 #[test]
 fn the_members_of_a_batch_never_change() {
     let mut ledger = signing();
-    ledger.refused(batch(&[2, 3], 400), Rule::IdTaken);
+    ledger.refused(batch(&[2, 3], 400), ErrorCode::IdTaken);
     ledger.execute(ledger.fail(BATCH)).unwrap();
-    ledger.refused(batch(&[2, 3], 400), Rule::IdTaken);
+    ledger.refused(batch(&[2, 3], 400), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn a_frozen_member_waits_alone_once_signers_abstain() {
     let mut ledger = signing();
     freeze_first_member(&mut ledger);
     ledger.execute(ledger.fail(BATCH)).unwrap();
-    ledger.refused(ledger.attempt(1, 1), Rule::Frozen);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::Frozen);
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     ledger.authorised(2, 1).unwrap();
     assert_eq!(states(&ledger), ["approved", "signing", "approved"]);
@@ -308,7 +308,7 @@ fn abstentions_dont_revive_members_of_an_abandoned_batch() {
 fn a_hidden_attempt_on_the_chain_pays_all_members() {
     let mut ledger = signing();
     ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
-    ledger.refused(ledger.fail(BATCH), Rule::TransferState);
+    ledger.refused(ledger.fail(BATCH), ErrorCode::TransferState);
     let transaction = transaction_id(BATCH, 1);
     let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction: transaction.into() };
     ledger.execute(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
@@ -324,7 +324,7 @@ fn a_hidden_attempt_on_the_chain_pays_all_members() {
 fn a_members_raised_cap_lets_the_batch_cost_more() {
     let mut ledger = signing();
     ledger.execute(sign(BATCH, 1)).unwrap();
-    ledger.refused(pay(&ledger, BATCH, 2, 3_001), Rule::FeeCap);
+    ledger.refused(pay(&ledger, BATCH, 2, 3_001), ErrorCode::FeeCap);
     let raise = |n| RaiseFeeCap { transfer: transfer(n), fee_cap: Amount::new(4_000) };
     assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
     agree(&mut ledger, raise(2).into());
@@ -342,7 +342,7 @@ fn a_cancellation_ends_all_members() {
     ledger.execute(sign(BATCH, 1)).unwrap();
     freeze_first_member(&mut ledger);
     let cancel = authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
-    ledger.refused(cancel.clone(), Rule::TransferState);
+    ledger.refused(cancel.clone(), ErrorCode::TransferState);
     agree(&mut ledger, abandon(BATCH));
     ledger.execute(cancel).unwrap();
     ledger.authorised(BATCH, 2).unwrap();
@@ -362,7 +362,7 @@ fn all_money_of_a_cancelled_batch_must_spend_its_output() {
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(cancelled(BATCH, 2, 600, change(BATCH, 2, 599_400))).unwrap();
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
-    ledger.refused(batch_spending(OTHER_BATCH, &[4], 500, utxo(2)), Rule::Cancellation);
+    ledger.refused(batch_spending(OTHER_BATCH, &[4], 500, utxo(2)), ErrorCode::Cancellation);
     let returned = change(BATCH, 2, 0).remove(0).outpoint;
     ledger.execute(batch_spending(OTHER_BATCH, &[4], 500, returned)).unwrap();
     ledger.execute(sign(OTHER_BATCH, 1)).unwrap();
@@ -380,7 +380,7 @@ fn a_reorganisation_holds_each_members_money_again() {
     }
     assert_eq!(states(&ledger), ["broadcast"; 3]);
     check_books(&ledger, 0, 3_500);
-    ledger.refused(pay(&ledger, BATCH, 2, 900), Rule::TransferState);
+    ledger.refused(pay(&ledger, BATCH, 2, 900), ErrorCode::TransferState);
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
     check_books(&ledger, 3_500, 0);
 }
@@ -411,11 +411,11 @@ fn observers_must_see_the_batch_before_it_ends() {
     ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
     ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
-    ledger.refused(cancelled(BATCH, 2, 600, Vec::new()), Rule::ObserversMissing);
+    ledger.refused(cancelled(BATCH, 2, 600, Vec::new()), ErrorCode::ObserversMissing);
     for step in [pay(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
         ledger.execute(step).unwrap();
     }
-    ledger.refused(settle(BATCH), Rule::ObserversMissing);
+    ledger.refused(settle(BATCH), ErrorCode::ObserversMissing);
     assert_eq!(missing_observers(&ledger.state, ChainFact::Paid(transfer(1))), 0);
 }
 

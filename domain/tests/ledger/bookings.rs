@@ -15,7 +15,7 @@ use crate::{
 use std::collections::BTreeMap;
 use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Command, Digest, Event, FreezeId, ProposalId, Recorded,
-    Rule, Stream,
+    ErrorCode, Stream,
     account::LedgerAccount,
     decide,
     freeze::{self, FreezeScope},
@@ -93,7 +93,7 @@ pub(crate) fn carry_out(ledger: &mut TestLedger, booking: &Booking) {
     assert_eq!(ledger.debit_balance(LedgerAccount::Clearing), 0);
 }
 
-pub(crate) fn refused(ledger: &mut TestLedger, booking: &Booking, rule: Rule) {
+pub(crate) fn refused(ledger: &mut TestLedger, booking: &Booking, rule: ErrorCode) {
     ledger.refused(propose(ledger, booking), rule);
 }
 
@@ -164,17 +164,17 @@ fn a_booking_is_written_as_in_its_golden_files() {
 
 #[test]
 fn nobody_can_book_unless_the_policy_says_who_approves() {
-    refused(&mut TestLedger::funded(), &sale("trades", 1_000), Rule::BookingInvalid);
+    refused(&mut TestLedger::funded(), &sale("trades", 1_000), ErrorCode::BookingInvalid);
 }
 
 #[test]
 fn a_policy_asks_a_real_quorum_about_bookings() {
     let mut ledger = TestLedger::with_officers();
     for (bookings, rule) in [
-        (quorum(1, "treasury"), Rule::PolicyInvalid),
-        ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), Rule::PolicyInvalid),
-        (quorum(2, "nobody"), Rule::QuorumUnmeetable),
-        (quorum(3, "treasury"), Rule::GovernanceTooWeak),
+        (quorum(1, "treasury"), ErrorCode::PolicyInvalid),
+        ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), ErrorCode::PolicyInvalid),
+        (quorum(2, "nobody"), ErrorCode::QuorumUnmeetable),
+        (quorum(3, "treasury"), ErrorCode::GovernanceTooWeak),
     ] {
         let proposal =
             policy::propose(&ledger, POLICY_PROPOSAL, |policy| policy.bookings = bookings);
@@ -188,7 +188,7 @@ fn only_an_initiator_proposes_a_booking() {
     let mut command = propose(&ledger, &sale("trades", 1_000));
     let Command::Propose { maker, .. } = &mut command else { unreachable!() };
     *maker = OLA;
-    ledger.refused(command, Rule::RoleMissing);
+    ledger.refused(command, ErrorCode::RoleMissing);
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_booking_neither_creates_nor_destroys_money() {
         // The sum of these would wrap to zero.
         Booking { from: side(&[], 0), to: side(&[LTC_ACCOUNT, BUYER_LTC], 1 << 127), ..usual() },
     ] {
-        refused(&mut ledger, &booking, Rule::BookingInvalid);
+        refused(&mut ledger, &booking, ErrorCode::BookingInvalid);
     }
 }
 
@@ -214,11 +214,11 @@ fn a_booking_names_existing_accounts_once_with_an_amount() {
     let unknown = AccountId(Uuid::from_u128(0x2f));
     let empty = Booking { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
     for (booking, rule) in [
-        (between("trades", unknown, BUYER_LTC, 1_000), Rule::AccountState),
-        (between("trades", LTC_ACCOUNT, unknown, 1_000), Rule::AccountState),
-        (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), Rule::BookingInvalid),
-        (empty, Rule::BookingInvalid),
-        (sale("trades", 0), Rule::AmountInvalid),
+        (between("trades", unknown, BUYER_LTC, 1_000), ErrorCode::AccountState),
+        (between("trades", LTC_ACCOUNT, unknown, 1_000), ErrorCode::AccountState),
+        (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), ErrorCode::BookingInvalid),
+        (empty, ErrorCode::BookingInvalid),
+        (sale("trades", 0), ErrorCode::AmountInvalid),
     ] {
         refused(&mut ledger, &booking, rule);
     }
@@ -228,7 +228,7 @@ fn a_booking_names_existing_accounts_once_with_an_amount() {
 fn a_booking_takes_nothing_that_is_held() {
     let mut ledger = exchange();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    refused(&mut ledger, &sale("trades", MONEY - 1_999), Rule::AccountOverdraw);
+    refused(&mut ledger, &sale("trades", MONEY - 1_999), ErrorCode::AccountOverdraw);
     carry_out(&mut ledger, &sale("trades", MONEY - 2_000));
 }
 
@@ -244,7 +244,7 @@ fn frozen(scope: FreezeScope) -> TestLedger {
 fn a_frozen_client_can_get_money_but_gives_none() {
     let booking = sale("trades", 1_000);
     for scope in [FreezeScope::Client(CLIENT), FreezeScope::Everything] {
-        refused(&mut frozen(scope), &booking, Rule::Frozen);
+        refused(&mut frozen(scope), &booking, ErrorCode::Frozen);
     }
     carry_out(&mut frozen(FreezeScope::Client(BUYER)), &booking);
 }
@@ -256,7 +256,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
     ledger.approve(proposal, &[ANN]);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
-    ledger.refused(last_approval.clone(), Rule::AccountOverdraw);
+    ledger.refused(last_approval.clone(), ErrorCode::AccountOverdraw);
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
         .unwrap();
@@ -270,7 +270,7 @@ fn what_a_client_gets_covers_their_shortfall_first() {
     carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    refused(&mut ledger, &sale("more", 1), Rule::AccountShortfall);
+    refused(&mut ledger, &sale("more", 1), ErrorCode::AccountShortfall);
     carry_out(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
     assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);
     assert!(ledger.state.owing.is_empty());
@@ -305,18 +305,18 @@ fn a_stricter_policy_counts_for_open_bookings() {
         assert_eq!(total(&ledger, BUYER_LTC), booked);
     }
     let mut ended = tightened_to(Vec::new());
-    ended.refused(ended.answer(proposal, BEN, Answer::Approve), Rule::BookingInvalid);
+    ended.refused(ended.answer(proposal, BEN, Answer::Approve), ErrorCode::BookingInvalid);
 }
 
 #[test]
 fn the_reference_of_a_booking_is_used_once() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("trades", 1_000));
-    refused(&mut ledger, &sale("trades", 2_000), Rule::IdTaken);
+    refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
     let next_day = Booking { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
     carry_out(&mut ledger, &next_day);
     forget(&mut ledger);
-    refused(&mut ledger, &sale("trades", 1_000), Rule::IdDate);
+    refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);
 }
 
 #[test]
@@ -324,11 +324,11 @@ fn a_booking_has_the_id_that_follows_from_its_reference() {
     let mut ledger = exchange();
     let booking = sale("trades", 1_000);
     let proposal = id_of(&booking);
-    ledger.refused(governance::propose(&ledger, 1, Subject::Book(booking)), Rule::Reference);
+    ledger.refused(governance::propose(&ledger, 1, Subject::Book(booking)), ErrorCode::Reference);
     let expires_at = ledger.in_an_hour();
     for subject in [Subject::Book(sale("fees", 1_000)), ProveReserves {}.into()] {
         let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
-        ledger.refused(command, Rule::Reference);
+        ledger.refused(command, ErrorCode::Reference);
     }
 }
 
@@ -339,7 +339,7 @@ fn a_booking_of_1_000_accounts_fits_into_an_entry() {
     let accounts = open_accounts(&mut ledger, LTC, 1_000);
     let reference = "\u{1f4b6}".repeat(200);
     let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
-    refused(&mut ledger, &too_many, Rule::BookingInvalid);
+    refused(&mut ledger, &too_many, ErrorCode::BookingInvalid);
     carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
     let Recorded { command, events, .. } = ledger.history.last().unwrap();
     let bytes = Recorded::payload(command, events).unwrap().len();
@@ -419,7 +419,7 @@ fn a_velocity_limit_covers_book_transfers_within_its_window() {
     limit(&mut ledger, LimitPer::Client, 1_000);
     carry_out(&mut ledger, &sale("a", 600));
     let refusal = ledger.execute(propose(&ledger, &sale("b", 401))).unwrap_err();
-    assert_eq!(refusal.rule, Rule::Policy);
+    assert_eq!(refusal.rule, ErrorCode::Policy);
     assert!(refusal.reason.contains("0.00001001 LTC"), "{refusal}");
     carry_out(&mut ledger, &sale("b", 400));
     // Other clients, other assets and withdrawals have limits of their own.
@@ -427,7 +427,7 @@ fn a_velocity_limit_covers_book_transfers_within_its_window() {
     carry_out(&mut ledger, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
     ledger.approve_transfer(1, LTC_WALLET, 5_000);
     ledger.wait(86_400);
-    refused(&mut ledger, &sale("e", 1), Rule::Policy);
+    refused(&mut ledger, &sale("e", 1), ErrorCode::Policy);
     ledger.wait(3_600);
     carry_out(&mut ledger, &sale("e", 1_000));
 }
@@ -440,7 +440,7 @@ fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
         let [first, second] = ["a", "b"].map(|reference| open(&mut ledger, &sale(reference, 600)));
         ledger.approve(first, &[ANN, BEN]);
         ledger.approve(second, &[ANN]);
-        ledger.refused(ledger.answer(second, BEN, Answer::Approve), Rule::Policy);
+        ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::Policy);
     }
 }
 
@@ -455,7 +455,7 @@ fn a_book_transfer_limit_applies_to_the_clients_in_its_scope() {
         Scope { clients: [BUYER].into(), ..Scope::default() },
     );
     carry_out(&mut ledger, &sale("a", 1_000));
-    refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), Rule::Policy);
+    refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), ErrorCode::Policy);
 }
 
 #[test]
@@ -463,11 +463,11 @@ fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
     let mut ledger = exchange();
     let max = VelocityLimit::Value { minor_units: Amount::new(1_000) };
     limit_by(&mut ledger, LimitPer::All, max, Scope::default());
-    refused(&mut ledger, &sale("a", 1), Rule::Policy);
+    refused(&mut ledger, &sale("a", 1), ErrorCode::Policy);
     // A base unit is worth a cent.
     ledger.execute(rules::quote(&ledger, 100_000_000)).unwrap();
     carry_out(&mut ledger, &sale("a", 999));
-    refused(&mut ledger, &sale("b", 2), Rule::Policy);
+    refused(&mut ledger, &sale("b", 2), ErrorCode::Policy);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::{
     tokens::{self, usdc},
 };
 use strongroom_domain::{
-    AccountId, Amount, Command, FreezeId, Intent, ProposalId, Rule, allowance_move,
+    AccountId, Amount, Command, FreezeId, Intent, ProposalId, ErrorCode, allowance_move,
     call::{Call, Function},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
@@ -81,7 +81,7 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
 }
 
-fn next_move(ledger: &TestLedger, call: u8, n: u8) -> Result<MoveRequested, Rule> {
+fn next_move(ledger: &TestLedger, call: u8, n: u8) -> Result<MoveRequested, ErrorCode> {
     allowance_move(&ledger.state, transfer(call), transfer(n), ledger.now)
         .map_err(|refusal| refusal.rule)
 }
@@ -135,7 +135,7 @@ pub(crate) fn called() -> TestLedger {
         [(5, Intent { call: None, ..swap(5, 1) }), (6, call(6, ROUTER, "upgrade()", &[]))]
     {
         let events = ledger.execute(request(&ledger, n, intent)).unwrap();
-        refused_by(&events, Rule::DestinationAllowlist, "allowlist");
+        refused_by(&events, ErrorCode::DestinationAllowlist, "allowlist");
     }
     ledger
 }
@@ -220,7 +220,7 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
         let proposal = propose(&ledger, POLICY, |policy| policy.destinations.push(destination));
         let refusal = ledger.execute(proposal).unwrap_err();
         assert!(
-            refusal.rule == Rule::PolicyInvalid && refusal.reason.starts_with("new"),
+            refusal.rule == ErrorCode::PolicyInvalid && refusal.reason.starts_with("new"),
             "{refusal}"
         );
     }
@@ -232,10 +232,10 @@ fn an_entry_with_other_functions_is_new() {
     let add = |policy: &mut Policy| {
         policy.destinations.last_mut().unwrap().calls.push("exit()".parse().unwrap());
     };
-    ledger.refused(tightened(&ledger, add), Rule::PolicyTightens);
+    ledger.refused(tightened(&ledger, add), ErrorCode::PolicyTightens);
     enact(&mut ledger, POLICY, add);
     let events = ledger.execute(request(&ledger, 1, call(1, ROUTER, "exit()", &[]))).unwrap();
-    refused_by(&events, Rule::DestinationAllowlist, "known");
+    refused_by(&events, ErrorCode::DestinationAllowlist, "known");
     approve(&mut ledger, 2, paying(5, call(2, tokens::CONTRACT, BURN, &[])));
     ledger.wait(3_600);
     approve(&mut ledger, 3, call(3, ROUTER, "exit()", &[]));
@@ -262,7 +262,7 @@ fn a_request_must_fit_its_function() {
         (Intent { amount: Amount::new(5), ..block }, "must be 0"),
     ] {
         let refusal = ledger.execute(request(&ledger, 1, intent)).unwrap_err();
-        assert!(refusal.rule == Rule::CallInvalid && refusal.reason.contains(advice), "{refusal}");
+        assert!(refusal.rule == ErrorCode::CallInvalid && refusal.reason.contains(advice), "{refusal}");
     }
 }
 
@@ -271,7 +271,7 @@ fn a_client_cannot_claim_anothers_reward() {
     let mut ledger = admitting();
     let intent =
         Intent { account: tokens::GAS, fees_from: tokens::GAS, ..call(1, ROUTER, "claim()", &[]) };
-    ledger.refused(request(&ledger, 1, intent), Rule::CallInvalid);
+    ledger.refused(request(&ledger, 1, intent), ErrorCode::CallInvalid);
 }
 
 #[test]
@@ -286,13 +286,13 @@ fn approvers_read_the_function_and_each_value() {
 #[test]
 fn only_an_approved_call_gets_an_allowance() {
     let mut ledger = admitting();
-    assert_eq!(next_move(&ledger, CALL, GRANT), Err(Rule::TransferState));
+    assert_eq!(next_move(&ledger, CALL, GRANT), Err(ErrorCode::TransferState));
     ledger.execute(request(&ledger, CALL, swap(CALL, 400))).unwrap();
-    assert_eq!(next_move(&ledger, CALL, GRANT), Err(Rule::SignerQuorum));
+    assert_eq!(next_move(&ledger, CALL, GRANT), Err(ErrorCode::SignerQuorum));
     approve(&mut ledger, 4, paying(5, call(4, tokens::CONTRACT, BURN, &[])));
-    assert_eq!(next_move(&ledger, 4, GRANT), Err(Rule::InternalMove));
+    assert_eq!(next_move(&ledger, 4, GRANT), Err(ErrorCode::InternalMove));
     approve(&mut ledger, 5, paying(5, intent(5, ETH_WALLET, 0)));
-    assert_eq!(next_move(&ledger, 5, GRANT), Err(Rule::InternalMove));
+    assert_eq!(next_move(&ledger, 5, GRANT), Err(ErrorCode::InternalMove));
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn the_server_cannot_change_a_grant() {
     ] {
         ledger.refused(
             Command::RequestMove(MoveRequested { intent, ..honest.clone() }),
-            Rule::InternalMove,
+            ErrorCode::InternalMove,
         );
     }
     let mut plain_move = honest.clone();
@@ -329,38 +329,38 @@ fn a_grant_is_signed_only_while_its_call_stands() {
         tightened(&ledger, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
     let removal = tightened(&ledger, |policy| drop(policy.destinations.pop()));
     for (command, rule) in [
-        (freeze_contract(ROUTER), Rule::Frozen),
-        (cancel_call(), Rule::SignerQuorum),
-        (time_lock, Rule::TimeLock),
-        (removal, Rule::SignerPolicy),
+        (freeze_contract(ROUTER), ErrorCode::Frozen),
+        (cancel_call(), ErrorCode::SignerQuorum),
+        (time_lock, ErrorCode::TimeLock),
+        (removal, ErrorCode::SignerPolicy),
     ] {
         let mut changed = ledger.clone();
         changed.execute(command).unwrap();
         assert_eq!(changed.authorised(GRANT, 1).unwrap_err().rule, rule);
     }
     ledger.wait(3_600);
-    assert_eq!(ledger.authorised(GRANT, 1).unwrap_err().rule, Rule::SignerExpired);
+    assert_eq!(ledger.authorised(GRANT, 1).unwrap_err().rule, ErrorCode::SignerExpired);
 }
 
 #[test]
 fn the_grant_comes_before_the_call_and_the_revocation() {
     let mut ledger = approved_swap();
-    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
+    ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
     request_move(&mut ledger, GRANT);
     ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
-    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
-    assert_eq!(next_move(&ledger, CALL, REVOCATION), Err(Rule::TransferState));
+    ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
+    assert_eq!(next_move(&ledger, CALL, REVOCATION), Err(ErrorCode::TransferState));
 }
 
 #[test]
 fn a_revoked_allowance_is_not_granted_again() {
     let mut ledger = granted();
     request_move(&mut ledger, REVOCATION);
-    assert_eq!(next_move(&ledger, CALL, 4), Err(Rule::TransferState));
+    assert_eq!(next_move(&ledger, CALL, 4), Err(ErrorCode::TransferState));
     sign_attempt(&mut ledger, REVOCATION);
     ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
-    assert_eq!(next_move(&ledger, CALL, 4), Err(Rule::TransferState));
-    ledger.refused(ledger.attempt(CALL, 1), Rule::TransferState);
+    assert_eq!(next_move(&ledger, CALL, 4), Err(ErrorCode::TransferState));
+    ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
 }
 
 #[test]
@@ -382,11 +382,11 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
     ledger.execute(fail(REVOCATION)).unwrap();
     request_move(&mut ledger, 4);
     sign_attempt(&mut ledger, 4);
-    assert_eq!(next_move(&ledger, 5, 6), Err(Rule::InternalMove));
+    assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
     ledger.execute(confirm(4, 1, 0, None)).unwrap();
     assert!(next_move(&ledger, 5, 6).is_ok());
     ledger.execute(Command::ReorganiseTransfer { transfer: transfer(4) }).unwrap();
-    assert_eq!(next_move(&ledger, 5, 6), Err(Rule::InternalMove));
+    assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
 }
 
 #[test]
@@ -431,9 +431,9 @@ fn a_revocation_cannot_overtake_its_grant() {
     // The confirmation is false, and lets the payment free the nonce before the grant's.
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger.execute(ledger.fail(4)).unwrap();
-    ledger.refused(ledger.attempt(CALL, 1), Rule::WalletReserved);
+    ledger.refused(ledger.attempt(CALL, 1), ErrorCode::WalletReserved);
     request_move(&mut ledger, REVOCATION);
-    ledger.refused(ledger.attempt(REVOCATION, 1), Rule::WalletReserved);
+    ledger.refused(ledger.attempt(REVOCATION, 1), ErrorCode::WalletReserved);
 }
 
 #[test]
@@ -441,7 +441,7 @@ fn a_call_of_a_frozen_contract_can_be_cancelled() {
     let mut ledger = granted();
     ledger.execute(ledger.attempt(CALL, 1)).unwrap();
     ledger.execute(freeze_contract(ROUTER)).unwrap();
-    assert_eq!(ledger.authorised(CALL, 1).unwrap_err().rule, Rule::Frozen);
+    assert_eq!(ledger.authorised(CALL, 1).unwrap_err().rule, ErrorCode::Frozen);
     let returned = ReturnAuthorised {
         returns: ReturnPurpose::Cancellation,
         attempt: attempt_of(ETH_WALLET, 2),
@@ -460,7 +460,7 @@ fn people_can_revoke_an_allowance_themselves() {
     };
     let granting =
         propose(&ledger, POLICY, |policy| admit(policy, "approve(address {spender}, uint256 10)"));
-    ledger.refused(granting, Rule::PolicyInvalid);
+    ledger.refused(granting, ErrorCode::PolicyInvalid);
     let revoke = "approve(address {spender}, uint256 0)";
     enact(&mut ledger, POLICY, |policy| admit(policy, revoke));
     ledger.wait(3_600);

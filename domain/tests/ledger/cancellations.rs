@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Branch, Command, KeyId, Network, Rule, Spends, WalletId,
+    AccountId, AddressPath, Branch, Command, KeyId, Network, ErrorCode, Spends, WalletId,
     deposit::DepositSeen,
     key::CeremonyPlan,
     observation::ChainFact,
@@ -66,7 +66,7 @@ fn payments_spend_what_a_cancellation_left() {
     let mut left = transaction_id(1, 2);
     for n in 2..=3 {
         ledger.approve_transfer(n, LTC_WALLET, 1_000);
-        ledger.refused(spend(&ledger, n, other_deposit()), Rule::Cancellation);
+        ledger.refused(spend(&ledger, n, other_deposit()), ErrorCode::Cancellation);
         pay_from(&mut ledger, n, left);
         left = transaction_id(n, 1);
     }
@@ -101,7 +101,7 @@ fn payments_spend_what_took_the_place_of_a_reorganised_one() {
         };
         for n in 3..3 + payments {
             ledger.approve_transfer(n, LTC_WALLET, 1_000);
-            ledger.refused(spend(&ledger, n, other_deposit()), Rule::Cancellation);
+            ledger.refused(spend(&ledger, n, other_deposit()), ErrorCode::Cancellation);
             pay_from(&mut ledger, n, left);
             left = transaction_id(n, 1);
         }
@@ -135,7 +135,7 @@ fn change_takes_the_place_of_what_a_cancellation_left() {
     pay_from(&mut ledger, 2, transaction_id(1, 2));
 
     ledger.approve_transfer(3, LTC_WALLET, 1_000);
-    ledger.refused(spend(&ledger, 3, other_deposit()), Rule::Cancellation);
+    ledger.refused(spend(&ledger, 3, other_deposit()), ErrorCode::Cancellation);
     pay_from(&mut ledger, 3, transaction_id(2, 1));
 }
 
@@ -154,7 +154,7 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
         intent.wallet = wallet;
         request
     };
-    ledger.refused(from_there(&ledger), Rule::Cancellation);
+    ledger.refused(from_there(&ledger), ErrorCode::Cancellation);
     ledger.approve_transfer(3, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 3, transaction_id(1, 2));
     ledger.execute(from_there(&ledger)).unwrap();
@@ -166,7 +166,7 @@ fn what_a_cancellation_gave_back_cannot_be_booked() {
     let mut ledger = cancelled_payment_of(1_000);
     bookings::allow(&mut ledger, "board");
     // The account has 1 799 200.
-    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), Rule::Cancellation);
+    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), ErrorCode::Cancellation);
     bookings::carry_out(&mut ledger.clone(), &bookings::sale("trades", 1_798_200));
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 2, transaction_id(1, 2));
@@ -185,7 +185,7 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
-    bookings::refused(&mut ledger, &bookings::sale("trades", 798_201), Rule::Cancellation);
+    bookings::refused(&mut ledger, &bookings::sale("trades", 798_201), ErrorCode::Cancellation);
     bookings::carry_out(&mut ledger, &bookings::sale("trades", 798_200));
 }
 
@@ -207,5 +207,5 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
 fn observers_added_later_do_not_vouch_for_a_cancellation() {
     let mut ledger = with_observers(cancelled_payment_of(1_000));
     bookings::allow(&mut ledger, "board");
-    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), Rule::Cancellation);
+    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), ErrorCode::Cancellation);
 }

@@ -15,7 +15,7 @@ use crate::{
     tokens::{admit, usdc},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, Command, Intent, KeyId, ProposalId, Rule, Spends,
+    AccountId, AddressPath, Amount, Branch, Command, Intent, KeyId, ProposalId, ErrorCode, Spends,
     ceiling_of,
     charter::{Enrolment, Link},
     clearance::Check,
@@ -104,7 +104,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
         excess(&ledger, 1, 1_000_000, 1),
         MoveRequested { intent: elsewhere, ..right.clone() },
     ] {
-        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
     }
     let spends = Spends::Utxos(right.internal.utxos.clone());
     ledger.execute(Command::RequestMove(right)).unwrap();
@@ -131,7 +131,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A stolen server that goes on can't empty the wallet.
-    ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalMove);
 }
 
 /// A false cancellation would leave a surplus in the cold wallet.
@@ -148,7 +148,7 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
         .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
-    ledger.refused(stuck::cancelled(1, 2, 800, Vec::new()), Rule::ObserversMissing);
+    ledger.refused(stuck::cancelled(1, 2, 800, Vec::new()), ErrorCode::ObserversMissing);
 }
 
 /// Each of the two moves alone would leave enough.
@@ -160,7 +160,7 @@ fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
     let second =
         MoveRequested { internal: Move { utxos: last, ..whole.internal.clone() }, ..whole };
-    ledger.refused(Command::RequestMove(second), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(second), ErrorCode::InternalMove);
 }
 
 /// Asks for 1 200 000 out of the cold wallet, or something else after `change`.
@@ -203,8 +203,8 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
         let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
-    before.refused(refill(&before, 1, &|_| ()), Rule::InternalMove);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
+    before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalMove);
 }
 
 /// The cold wallet pays nobody else.
@@ -224,10 +224,10 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
         refill(&ledger, 2, &|intent| intent.wallet = LTC_WALLET),
         refill(&ledger, 2, &|intent| intent.fee_cap = Amount::new(1_001)),
     ] {
-        ledger.refused(wrong, Rule::InternalMove);
+        ledger.refused(wrong, ErrorCode::InternalMove);
     }
     ledger.execute(refill(&ledger, 2, &|_| ())).unwrap();
-    ledger.refused(refill(&ledger, 3, &|_| ()), Rule::InternalMove);
+    ledger.refused(refill(&ledger, 3, &|_| ()), ErrorCode::InternalMove);
     approve(&mut ledger, 2);
     ledger.authorised(2, 1).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
@@ -235,7 +235,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     ledger.execute(confirm(2, 1, 1_200_000, Some(799_600))).unwrap();
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (3_000_000, 799_600));
     assert_eq!(before - total(&ledger, LTC_ACCOUNT), 400, "only the fee is paid by an account");
-    ledger.refused(refill(&ledger, 4, &|_| ()), Rule::InternalMove);
+    ledger.refused(refill(&ledger, 4, &|_| ()), ErrorCode::InternalMove);
 }
 
 /// On networks with UTXOs it can't, because a token moves with the coins beside it.

@@ -4,7 +4,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Bytes, Command, Network, ProposalId, Rule, SignerId,
+    Bytes, Command, Network, ProposalId, ErrorCode, SignerId,
     key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
     statement::Answer,
     wallet::Tier,
@@ -37,17 +37,17 @@ fn a_key_is_made_by_all_its_holders_after_a_quorum() {
         ledger.execute(confirmation(FROST_KEY, signer(n))).unwrap();
     }
     assert!(ledger.state.keys[&FROST_KEY].active().is_ok());
-    ledger.refused(ledger.answer(PROPOSAL, CAT, Answer::Approve), Rule::ProposalNotOpen);
+    ledger.refused(ledger.answer(PROPOSAL, CAT, Answer::Approve), ErrorCode::ProposalNotOpen);
 }
 
 #[test]
 fn nothing_of_a_ceremony_happens_before_its_quorum() {
     let mut ledger = TestLedger::founded();
-    ledger.refused(round_one(FROST_KEY, signer(1)), Rule::KeyState);
+    ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
-    ledger.refused(round_one(FROST_KEY, signer(1)), Rule::KeyState);
-    ledger.refused(confirmation(FROST_KEY, signer(1)), Rule::KeyState);
-    ledger.refused(ask(&ledger, frost_plan()), Rule::IdTaken);
+    ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
+    ledger.refused(confirmation(FROST_KEY, signer(1)), ErrorCode::KeyState);
+    ledger.refused(ask(&ledger, frost_plan()), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_ceremony_needs_signers_of_the_charter() {
     let mut ledger = TestLedger::founded();
     let mut plan = frost_plan();
     plan.participants[0] = SignerId(Uuid::from_u128(0x3ff));
-    ledger.refused(ask(&ledger, plan), Rule::SignerState);
+    ledger.refused(ask(&ledger, plan), ErrorCode::SignerState);
 }
 
 #[test]
@@ -63,28 +63,28 @@ fn a_plan_is_one_that_its_protocol_can_carry_out() {
     let mut ledger = TestLedger::founded();
     for threshold in [0, 1, 4] {
         ledger
-            .refused(ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }), Rule::CeremonyPlan);
+            .refused(ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }), ErrorCode::CeremonyPlan);
     }
     let twice = vec![signer(1), signer(1)];
     ledger.refused(
         ask(&ledger, CeremonyPlan { participants: twice, ..frost_plan() }),
-        Rule::CeremonyPlan,
+        ErrorCode::CeremonyPlan,
     );
     let protocol = Protocol::Pkcs11Secp256k1;
-    ledger.refused(ask(&ledger, CeremonyPlan { protocol, ..frost_plan() }), Rule::CeremonyPlan);
+    ledger.refused(ask(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
 }
 
 #[test]
 fn only_participants_publish_one_package_each_in_a_round() {
     let mut ledger = approved();
-    ledger.refused(round_one(FROST_KEY, signer(4)), Rule::SignerState);
+    ledger.refused(round_one(FROST_KEY, signer(4)), ErrorCode::SignerState);
     ledger.execute(round_one(FROST_KEY, signer(1))).unwrap();
     assert_eq!(ledger.execute(round_one(FROST_KEY, signer(1))), Ok(vec![]));
     let Command::PublishRound { key, mut published } = round_one(FROST_KEY, signer(1)) else {
         unreachable!()
     };
     published.package = Bytes(vec![9]);
-    ledger.refused(Command::PublishRound { key, published }, Rule::CeremonyDisagreement);
+    ledger.refused(Command::PublishRound { key, published }, ErrorCode::CeremonyDisagreement);
 }
 
 #[test]
@@ -95,13 +95,13 @@ fn a_confirmation_is_signed_by_the_signers_identity() {
     };
     let mut other = confirmed.clone();
     other.signer = signer(2);
-    ledger.refused(Command::ConfirmKey { key, confirmed: other }, Rule::CeremonySignature);
+    ledger.refused(Command::ConfirmKey { key, confirmed: other }, ErrorCode::CeremonySignature);
     let mut other = confirmed.clone();
     other.public_key = Bytes(vec![3; 33]);
-    ledger.refused(Command::ConfirmKey { key, confirmed: other }, Rule::CeremonySignature);
+    ledger.refused(Command::ConfirmKey { key, confirmed: other }, ErrorCode::CeremonySignature);
     let mut other = confirmed;
     other.signer = SignerId(Uuid::from_u128(0x3ff));
-    ledger.refused(Command::ConfirmKey { key, confirmed: other }, Rule::SignerState);
+    ledger.refused(Command::ConfirmKey { key, confirmed: other }, ErrorCode::SignerState);
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn holders_who_disagree_make_no_key() {
         &confirmed.public_package,
     );
     confirmed.signature = sign(&key_of(signer(2).0), &text);
-    ledger.refused(Command::ConfirmKey { key, confirmed }, Rule::CeremonyDisagreement);
+    ledger.refused(Command::ConfirmKey { key, confirmed }, ErrorCode::CeremonyDisagreement);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn a_ceremony_that_fails_burns_its_approvals() {
     ledger.execute(fail.clone()).unwrap();
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
     assert_eq!(ledger.state.proposals[&PROPOSAL].name(), "voided");
-    ledger.refused(fail, Rule::KeyState);
+    ledger.refused(fail, ErrorCode::KeyState);
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_ceremony_that_nobody_approved_yet_is_cancelled_not_failed() {
     let mut ledger = TestLedger::founded();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
-    ledger.refused(fail, Rule::KeyState);
+    ledger.refused(fail, ErrorCode::KeyState);
     ledger.execute(Command::CancelProposal { proposal: PROPOSAL, person: MAKER }).unwrap();
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
 }
@@ -167,9 +167,9 @@ fn a_quarantined_key_signs_nothing_and_holds_no_wallet() {
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
     let quarantine = Command::QuarantineKey { key: FROST_KEY, quarantined };
     ledger.execute(quarantine.clone()).unwrap();
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerKey);
-    ledger.refused(ledger.attempt(1, 2), Rule::KeyState);
-    ledger.refused(quarantine, Rule::KeyState);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
+    ledger.refused(ledger.attempt(1, 2), ErrorCode::KeyState);
+    ledger.refused(quarantine, ErrorCode::KeyState);
 }
 
 #[test]
@@ -183,10 +183,10 @@ fn a_key_signs_for_one_wallet_of_its_family() {
         tier: Tier::Hot,
         person: MAKER,
     };
-    ledger.refused(create(Network::LITECOIN_REGTEST, FROST_KEY), Rule::KeyState);
-    ledger.refused(create(Network::ETHEREUM_DEV, FROST_KEY), Rule::WalletState);
+    ledger.refused(create(Network::LITECOIN_REGTEST, FROST_KEY), ErrorCode::KeyState);
+    ledger.refused(create(Network::ETHEREUM_DEV, FROST_KEY), ErrorCode::WalletState);
     let unknown = strongroom_domain::KeyId(Uuid::from_u128(0x4f));
-    ledger.refused(create(Network::ETHEREUM_DEV, unknown), Rule::KeyState);
+    ledger.refused(create(Network::ETHEREUM_DEV, unknown), ErrorCode::KeyState);
 }
 
 /// A key that was made in three rounds, and has shown that it can sign.
@@ -218,5 +218,5 @@ fn publish(n: u8, round: u16) -> Command {
 fn a_key_is_made_in_rounds_and_shows_that_it_can_sign() {
     let mut ledger = proven();
     assert!(ledger.state.keys[&FROST_KEY].active().unwrap().check_proven().is_ok());
-    ledger.refused(publish(1, 4), Rule::KeyState);
+    ledger.refused(publish(1, 4), ErrorCode::KeyState);
 }

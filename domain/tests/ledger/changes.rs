@@ -8,7 +8,7 @@
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ProposalId, Refusal, Rule, SignerId,
+    Bytes, Command, ProposalId, Refusal, ErrorCode, SignerId,
     charter::{Enrolment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
     policy::{Compromise, Demand, OnCompromise, PolicyRule, Scope},
@@ -155,23 +155,23 @@ fn a_change_that_would_break_the_key_is_refused() {
     let too_many: BTreeSet<_> = [signer(1), signer(2)].into();
     let joins = |signer, index| Some(Joining { signer, index });
     for (change, rule) in [
-        (refresh([1, 1]), Rule::CeremonyPlan),
-        (refresh([1, 4]), Rule::CeremonyPlan),
-        (drop_one(1, [1, 2]), Rule::CeremonyPlan),
-        (drop_one(4, [1, 2]), Rule::CeremonyPlan),
-        (KeyChange { dropped: too_many, ..refresh([1, 2]) }, Rule::CeremonyPlan),
-        (KeyChange { helpers: vec![signer(1)], ..refresh([1, 2]) }, Rule::CeremonyPlan),
-        (KeyChange { joining: joins(signer(4), 5), ..refresh([1, 2]) }, Rule::CeremonyPlan),
-        (KeyChange { joining: joins(signer(4), 2), ..refresh([1, 2]) }, Rule::CeremonyPlan),
-        (KeyChange { joining: joins(signer(3), 4), ..refresh([1, 2]) }, Rule::CeremonyPlan),
-        (KeyChange { joining: joins(signer(9), 4), ..refresh([1, 2]) }, Rule::SignerState),
-        (KeyChange { key: TOKEN_KEY, ..refresh([1, 2]) }, Rule::CeremonyPlan),
+        (refresh([1, 1]), ErrorCode::CeremonyPlan),
+        (refresh([1, 4]), ErrorCode::CeremonyPlan),
+        (drop_one(1, [1, 2]), ErrorCode::CeremonyPlan),
+        (drop_one(4, [1, 2]), ErrorCode::CeremonyPlan),
+        (KeyChange { dropped: too_many, ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (KeyChange { helpers: vec![signer(1)], ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (KeyChange { joining: joins(signer(4), 5), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (KeyChange { joining: joins(signer(4), 2), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (KeyChange { joining: joins(signer(3), 4), ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
+        (KeyChange { joining: joins(signer(9), 4), ..refresh([1, 2]) }, ErrorCode::SignerState),
+        (KeyChange { key: TOKEN_KEY, ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
     ] {
         ledger.refused(ask(&ledger, 1, change), rule);
     }
     ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
     // There can be only one change at a time.
-    ledger.refused(ask(&ledger, 2, refresh([1, 2])), Rule::KeyState);
+    ledger.refused(ask(&ledger, 2, refresh([1, 2])), ErrorCode::KeyState);
     ledger.execute(Command::CancelProposal { proposal: proposal_id(1), person: MAKER }).unwrap();
     ledger.execute(ask(&ledger, 3, refresh([1, 2]))).unwrap();
     assert_eq!(epoch(&ledger), 1);
@@ -182,29 +182,29 @@ fn the_old_shares_sign_until_every_new_holder_has_its_own() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ask(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
     // Nobody can begin before the quorum has agreed.
-    ledger.refused(published(signer(1), 2, 1), Rule::KeyState);
-    ledger.refused(confirm_epoch(signer(1), 2), Rule::KeyState);
+    ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
+    ledger.refused(confirm_epoch(signer(1), 2), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(published(signer(3), 2, 1), Rule::SignerState);
-    ledger.refused(published(signer(1), 1, 1), Rule::KeyState);
-    ledger.refused(published(signer(1), 2, 2), Rule::CeremonyDisagreement);
+    ledger.refused(published(signer(3), 2, 1), ErrorCode::SignerState);
+    ledger.refused(published(signer(1), 1, 1), ErrorCode::KeyState);
+    ledger.refused(published(signer(1), 2, 2), ErrorCode::CeremonyDisagreement);
     for holder in [1, 2] {
         ledger.execute(confirm_epoch(signer(holder), 2)).unwrap();
         assert_eq!(holders(&ledger), [1, 2, 3].map(signer));
     }
     let other =
         Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(signer(4), 2, 9) };
-    ledger.refused(other, Rule::CeremonyDisagreement);
+    ledger.refused(other, ErrorCode::CeremonyDisagreement);
     let mut stranger = epoch_confirmed(signer(4), 2, 8);
     stranger.signature = epoch_confirmed(signer(2), 2, 8).signature;
     let stranger = Command::ConfirmEpoch { key: FROST_KEY, confirmed: stranger };
-    ledger.refused(stranger, Rule::CeremonySignature);
+    ledger.refused(stranger, ErrorCode::CeremonySignature);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.authorised(1, 1).unwrap();
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
     assert_eq!(holders(&ledger), [1, 2, 4].map(signer));
     // The attempt names a signer that doesn't hold the key any more.
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::AttemptState);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
 }
 
 /// Its number isn't used.
@@ -213,15 +213,15 @@ fn a_failed_change_leaves_the_key_as_it_was() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
     let fail = || Command::FailKeyChange { key: FROST_KEY, reason: "gone".to_owned() };
-    ledger.refused(fail(), Rule::KeyState);
+    ledger.refused(fail(), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let retry = |helpers: [u8; 2]| {
         let helpers = helpers.map(signer).to_vec();
         Command::RetryKeyChange { key: FROST_KEY, helpers, reason: "restarted".to_owned() }
     };
-    ledger.refused(retry([1, 4]), Rule::CeremonyPlan);
+    ledger.refused(retry([1, 4]), ErrorCode::CeremonyPlan);
     ledger.execute(retry([1, 3])).unwrap();
-    ledger.refused(published(signer(1), 2, 1), Rule::KeyState);
+    ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
     ledger.execute(published(signer(1), 3, 1)).unwrap();
     ledger.execute(fail()).unwrap();
     assert_eq!((epoch(&ledger), holders(&ledger)), (1, [1, 2, 3].map(signer).to_vec()));
@@ -258,7 +258,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     assert_eq!(holders(&ledger), [1, 2, 4].map(signer));
     // The attempt named 1 and 3. If they signed, it doesn't matter who holds the key afterwards.
     for others in [&[2, 4][..], &[1, 2], &[1, 4], &[1, 2, 4]] {
-        assert_eq!(may_fail(&ledger, others).unwrap_err().rule, Rule::TransferAbstentions);
+        assert_eq!(may_fail(&ledger, others).unwrap_err().rule, ErrorCode::TransferAbstentions);
     }
     may_fail(&ledger, &[1, 3]).unwrap();
     let Command::AuthoriseAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 2) else {
@@ -266,7 +266,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     };
     let gone =
         Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
-    ledger.refused(gone, Rule::AttemptState);
+    ledger.refused(gone, ErrorCode::AttemptState);
     attempt.signers = vec![signer(1), signer(4)];
     ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
     assert!(may_fail(&ledger, &[1, 3]).is_err(), "4 was asked too");
@@ -282,27 +282,27 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     for person in [MAKER, ANN, ADA] {
         let quarantined = Quarantined { person, reason: "no".to_owned() };
         let set = Command::QuarantineSigner { signer: signer(3), quarantined };
-        ledger.refused(set, Rule::RoleMissing);
+        ledger.refused(set, ErrorCode::RoleMissing);
     }
     ledger.execute(quarantine(3)).unwrap();
-    ledger.refused(quarantine(3), Rule::SignerState);
-    ledger.refused(quarantine(9), Rule::SignerState);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerQuarantined);
-    ledger.refused(ledger.attempt(2, 1), Rule::SignerQuarantined);
+    ledger.refused(quarantine(3), ErrorCode::SignerState);
+    ledger.refused(quarantine(9), ErrorCode::SignerState);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerQuarantined);
+    ledger.refused(ledger.attempt(2, 1), ErrorCode::SignerQuarantined);
     let mut plan = frost_plan();
     plan.key = strongroom_domain::KeyId(Uuid::from_u128(0x49));
     let proposal = proposal_id(9);
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
     let made = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
-    ledger.refused(made, Rule::SignerQuarantined);
-    ledger.refused(ask(&ledger, 1, refresh([1, 2])), Rule::SignerQuarantined);
+    ledger.refused(made, ErrorCode::SignerQuarantined);
+    ledger.refused(ask(&ledger, 1, refresh([1, 2])), ErrorCode::SignerQuarantined);
     // The others can continue without the quarantined one.
     ledger.execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(quarantine(2)).unwrap();
-    ledger.refused(published(signer(2), 2, 1), Rule::SignerQuarantined);
-    ledger.refused(confirm_epoch(signer(2), 2), Rule::SignerQuarantined);
+    ledger.refused(published(signer(2), 2, 1), ErrorCode::SignerQuarantined);
+    ledger.refused(confirm_epoch(signer(2), 2), ErrorCode::SignerQuarantined);
 }
 
 /// A stolen share counts as a stolen key if the policy says so.
@@ -329,7 +329,7 @@ fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
         for (mut ledger, command) in [(ledger, request), (approved, retry)] {
             ledger.execute(quarantine(3)).unwrap();
             if refused {
-                ledger.refused(command, Rule::Policy);
+                ledger.refused(command, ErrorCode::Policy);
             } else {
                 ledger.execute(command).unwrap();
             }
@@ -341,11 +341,11 @@ fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
 fn only_a_quorum_releases_a_signer() {
     let mut ledger = TestLedger::with_officers();
     let release = Subject::from(ReleaseSigner { signer: signer(3) });
-    ledger.refused(propose(&ledger, 1, release.clone()), Rule::SignerState);
+    ledger.refused(propose(&ledger, 1, release.clone()), ErrorCode::SignerState);
     ledger.execute(quarantine(3)).unwrap();
     ledger.execute(propose(&ledger, 1, release)).unwrap();
     ledger.approve_transfer(3, LTC_WALLET, 1_000);
-    ledger.refused(ledger.attempt(3, 1), Rule::SignerQuarantined);
+    ledger.refused(ledger.attempt(3, 1), ErrorCode::SignerQuarantined);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert!(ledger.state.signers[&signer(3)].quarantine.is_none());
     ledger.start_signing(1, LTC_WALLET, 1_000);
@@ -358,19 +358,19 @@ fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     let before = witnesses(&ledger);
     let enrol = |n| Subject::Signers(SignerChange::Enrol(enrolment(n)));
     let retire = |n| Subject::Signers(SignerChange::Retire { signer: signer(n) });
-    ledger.refused(propose(&ledger, 1, enrol(1)), Rule::SignerState);
-    ledger.refused(propose(&ledger, 1, retire(9)), Rule::SignerState);
+    ledger.refused(propose(&ledger, 1, enrol(1)), ErrorCode::SignerState);
+    ledger.refused(propose(&ledger, 1, retire(9)), ErrorCode::SignerState);
     // It holds a key.
-    ledger.refused(propose(&ledger, 1, retire(3)), Rule::SignerState);
+    ledger.refused(propose(&ledger, 1, retire(3)), ErrorCode::SignerState);
     let mut same_identity = enrolment(5);
     same_identity.link = enrolment(6).link;
     same_identity.identity_key = public(&key_of(signer(2).0));
     let same_identity = Subject::Signers(SignerChange::Enrol(same_identity));
-    ledger.refused(propose(&ledger, 1, same_identity), Rule::CharterInvalid);
+    ledger.refused(propose(&ledger, 1, same_identity), ErrorCode::CharterInvalid);
     // An outside witness has this key, which would count as two witnesses.
     let same_witness = Enrolment { link: link(&witness_key_of(5)), ..enrolment(5) };
     let same_witness = Subject::Signers(SignerChange::Enrol(same_witness));
-    ledger.refused(propose(&ledger, 1, same_witness), Rule::CharterInvalid);
+    ledger.refused(propose(&ledger, 1, same_witness), ErrorCode::CharterInvalid);
     ledger.execute(propose(&ledger, 1, enrol(5))).unwrap();
     assert!(!ledger.state.charter.in_force().unwrap().signers.contains_key(&signer(5)));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -380,7 +380,7 @@ fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before);
     // An id is never enrolled again.
-    ledger.refused(propose(&ledger, 4, enrol(3)), Rule::SignerState);
+    ledger.refused(propose(&ledger, 4, enrol(3)), ErrorCode::SignerState);
 }
 
 /// Every signer keeps what is published, and looks for the shares of every try.
@@ -401,7 +401,7 @@ fn a_change_has_limited_rounds_and_tries() {
         }
     }
     let more = published(holders[0], epoch, MAX_ROUNDS + 1);
-    ledger.refused(more, Rule::CeremonyDisagreement);
+    ledger.refused(more, ErrorCode::CeremonyDisagreement);
     let retry = || {
         let helpers = vec![signer(1), signer(2)];
         let reason = "it was restarted".to_owned();
@@ -410,7 +410,7 @@ fn a_change_has_limited_rounds_and_tries() {
     for _ in 0..100 {
         ledger.execute(retry()).unwrap();
     }
-    ledger.refused(retry(), Rule::KeyState);
+    ledger.refused(retry(), ErrorCode::KeyState);
     assert_eq!(change(&ledger).epoch, epoch + 100);
 }
 
@@ -419,11 +419,11 @@ fn a_change_has_limited_rounds_and_tries() {
 fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut ledger = everything();
     let reason = || "so I say".to_owned();
-    ledger.refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, Rule::KeyState);
-    ledger.refused(confirm_epoch(signer(1), 4), Rule::KeyState);
+    ledger.refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
+    ledger.refused(confirm_epoch(signer(1), 4), ErrorCode::KeyState);
     let quarantined = Quarantined { person: MAKER, reason: reason() };
     let signer = signer(1);
-    ledger.refused(Command::QuarantineSigner { signer, quarantined }, Rule::RoleMissing);
+    ledger.refused(Command::QuarantineSigner { signer, quarantined }, ErrorCode::RoleMissing);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
-    Bytes, Command, PersonId, Rule,
+    Bytes, Command, PersonId, ErrorCode,
     approval_key::ApprovalKey,
     charter::{CharterInForce, CharterText, Founded, Link, OutsideWitness, Role},
     statement,
@@ -11,7 +11,7 @@ use strongroom_domain::{
 
 const FOUNDERS: [PersonId; 4] = [ANN, BEN, CAT, DAN];
 
-fn refused(founded: Founded, rule: Rule) {
+fn refused(founded: Founded, rule: ErrorCode) {
     TestLedger::empty().refused(Command::Found(founded), rule);
 }
 
@@ -31,14 +31,14 @@ fn the_founding_enrols_every_signer() {
 
 #[test]
 fn every_founding_approver_signs() {
-    refused(founded(charter(), &[ANN, BEN, CAT]), Rule::CharterSignature);
+    refused(founded(charter(), &[ANN, BEN, CAT]), ErrorCode::CharterSignature);
 }
 
 #[test]
 fn a_founding_signature_is_over_the_whole_charter() {
     let mut founded = founded(charter(), &FOUNDERS);
     founded.charter.governance.policy_delay_s = 1;
-    refused(founded, Rule::CharterSignature);
+    refused(founded, ErrorCode::CharterSignature);
 }
 
 #[test]
@@ -48,22 +48,22 @@ fn a_founding_signature_is_made_with_an_enrolled_key() {
     let text = statement::founding(&founded.charter);
     founded.signatures[0].key = public(&stranger);
     founded.signatures[0].signature = sign(&stranger, &text);
-    refused(founded, Rule::CharterSignature);
+    refused(founded, ErrorCode::CharterSignature);
 }
 
 #[test]
 fn a_log_is_founded_once_and_first() {
     let mut ledger = TestLedger::founded();
-    ledger.refused(Command::Found(founded(charter(), &FOUNDERS)), Rule::CharterState);
+    ledger.refused(Command::Found(founded(charter(), &FOUNDERS)), ErrorCode::CharterState);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let open = Command::OpenAccount { account, client, asset: LTC, person: MAKER };
-    TestLedger::empty().refused(open, Rule::CharterState);
+    TestLedger::empty().refused(open, ErrorCode::CharterState);
 }
 
 #[test]
 fn an_inconsistent_charter_is_refused() {
-    let invalid = Rule::CharterInvalid;
+    let invalid = ErrorCode::CharterInvalid;
     refused(changed(|c| c.people.push(c.people[0].clone())), invalid);
     refused(changed(|c| c.signers.push(c.signers[0].clone())), invalid);
     refused(changed(|c| c.policy.version = 2), invalid);
@@ -80,11 +80,11 @@ fn an_inconsistent_charter_is_refused() {
     refused(changed(own), invalid);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(AUDITOR.0)) };
     refused(changed(|c| c.people[0].approval_keys.push(key)), invalid);
-    let unmeetable = Rule::QuorumUnmeetable;
+    let unmeetable = ErrorCode::QuorumUnmeetable;
     refused(changed(|c| c.governance.keys = quorum(2, "nobody")), unmeetable);
     refused(changed(|c| c.people[2].approval_keys.clear()), unmeetable);
     refused(changed(|c| c.people.retain(|person| person.id != CAT)), unmeetable);
-    refused(changed(|c| c.people.retain(|person| person.id != ADA)), Rule::LastAdministrator);
+    refused(changed(|c| c.people.retain(|person| person.id != ADA)), ErrorCode::LastAdministrator);
 }
 
 #[test]
@@ -92,13 +92,13 @@ fn a_key_of_small_order_is_refused() {
     // The neutral element (RFC 8032 §5.1): a signature under it fits any text.
     let mut neutral = vec![0; 32];
     neutral[0] = 1;
-    refused(changed(|c| c.log_key = Bytes(neutral)), Rule::CharterInvalid);
+    refused(changed(|c| c.log_key = Bytes(neutral)), ErrorCode::CharterInvalid);
 }
 
 #[test]
 fn two_people_cannot_have_the_same_key() {
     let shared = ApprovalKey::Ed25519 { key: public(&key_of(ANN.0)) };
-    refused(changed(|c| c.people[2].approval_keys = vec![shared]), Rule::ApprovalKeyInvalid);
+    refused(changed(|c| c.people[2].approval_keys = vec![shared]), ErrorCode::ApprovalKeyInvalid);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn people_need_a_role_for_everything_they_do() {
     for person in [BEN, AUDITOR, PersonId(uuid::Uuid::from_u128(0x77))] {
         let open =
             Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, person };
-        ledger.refused(open, Rule::RoleMissing);
+        ledger.refused(open, ErrorCode::RoleMissing);
     }
     let charter = ledger.state.charter.in_force().unwrap();
     assert!(charter.require_role(ANN, Role::Initiator).is_ok());
@@ -168,20 +168,20 @@ fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
         // With the 4 signers, these 59 are one more than the 62 that fit. Seeds from 10 on give keys that nobody has.
         c.witnessing.outside = (10..69).map(outside).collect();
     });
-    refused(crowd, Rule::CharterInvalid);
+    refused(crowd, ErrorCode::CharterInvalid);
     // Without witnesses every checkpoint would count.
     let nobody = changed(|c| {
         c.signers.clear();
         c.witnessing.outside.clear();
     });
-    refused(nobody, Rule::CharterInvalid);
+    refused(nobody, ErrorCode::CharterInvalid);
 }
 
 #[test]
 fn cosignatures_count_for_one_to_sixty_minutes() {
     let for_s = |seconds| changed(move |c| c.witnessing.max_age_s = seconds);
     for seconds in [0, 59, 3_601, u64::MAX] {
-        refused(for_s(seconds), Rule::CharterInvalid);
+        refused(for_s(seconds), ErrorCode::CharterInvalid);
     }
     for seconds in [60, 3_600] {
         TestLedger::empty().execute(Command::Found(for_s(seconds))).unwrap();
@@ -191,7 +191,7 @@ fn cosignatures_count_for_one_to_sixty_minutes() {
 #[test]
 fn an_outside_witness_has_a_name_and_a_key_of_its_own() {
     let outside = |change: &dyn Fn(&mut Vec<OutsideWitness>)| {
-        refused(changed(|c| change(&mut c.witnessing.outside)), Rule::CharterInvalid);
+        refused(changed(|c| change(&mut c.witnessing.outside)), ErrorCode::CharterInvalid);
     };
     for name in ["", "a b", "a+b", "a\nb", "a\u{a0}b", "a\u{7}b"] {
         outside(&|w| w[0].name = name.to_owned());

@@ -14,7 +14,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    ClientId, Command, DepositId, Digest, Event, PersonId, Rule, Timestamp,
+    ClientId, Command, DepositId, Digest, Event, PersonId, ErrorCode, Timestamp,
     approval_key::ApprovalKey,
     charter::{Machine, PeopleChange, Role, Signed},
     clearance::{About, Answered, Author, Check, Party, Verdict},
@@ -139,9 +139,9 @@ fn people_are_asked_only_once_every_check_is_clear() {
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
     assert!(is_checking(&ledger, 1) && held(&ledger) > 0);
-    ledger.refused(clear(1), Rule::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     answer(&mut ledger, about(1), Verdict::Clear);
-    ledger.refused(clear(1), Rule::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     let waiting =
         strongroom_domain::clearance_status(&ledger.state, &about(1), ledger.now).unwrap();
     let waiting = waiting.waiting().unwrap();
@@ -163,13 +163,13 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
-    assert_eq!(old.rule, Rule::ClearanceMissing);
+    assert_eq!(old.rule, ErrorCode::ClearanceMissing);
     answer(&mut ledger, about(1), Verdict::Waiting(Party::People));
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
     answer(&mut ledger, about(1), Verdict::Clear);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
     answer(&mut ledger, about(1), Verdict::Refuse);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceRefused);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
@@ -180,7 +180,7 @@ fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
     let answer = signed_by_server(&shown, shown.now, about(1), Verdict::Clear);
-    ledger.refused(Command::AnswerCheck(answer.clone()), Rule::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(answer.clone()), ErrorCode::ClearanceInvalid);
     shown.execute(Command::AnswerCheck(answer)).unwrap();
 }
 
@@ -190,7 +190,7 @@ fn answers_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, PeopleChange::RemoveMachine { machine: SERVER });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     demand(&mut ledger, "own", Check::Ownership);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
 }
 
 #[test]
@@ -206,12 +206,12 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
     for approved in [false, true] {
         let mut ledger = book_with_travel_rule();
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-        ledger.refused(refuse(1), Rule::TransferState);
+        ledger.refused(refuse(1), ErrorCode::TransferState);
         if approved {
             answer(&mut ledger, about(1), Verdict::Clear);
             ledger.execute(clear(1)).unwrap();
             ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-            ledger.refused(refuse(1), Rule::TransferState);
+            ledger.refused(refuse(1), ErrorCode::TransferState);
         }
         answer(&mut ledger, about(1), Verdict::Refuse);
         ledger.execute(refuse(1)).unwrap();
@@ -229,12 +229,12 @@ pub(crate) fn ended() -> TestLedger {
         ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
     }
     let transfer = transfer(1);
-    ledger.refused(Command::ExpireTransfer { transfer }, Rule::TransferState);
-    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, Rule::NotTheMaker);
+    ledger.refused(Command::ExpireTransfer { transfer }, ErrorCode::TransferState);
+    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, ErrorCode::NotTheMaker);
     ledger.execute(Command::CancelTransfer { transfer, person: MAKER }).unwrap();
     ledger.wait(HOUR);
     answer(&mut ledger, about(2), Verdict::Clear);
-    ledger.refused(clear(2), Rule::ProposalExpiry);
+    ledger.refused(clear(2), ErrorCode::ProposalExpiry);
     ledger.execute(Command::ExpireTransfer { transfer: crate::names::transfer(2) }).unwrap();
     ledger
 }
@@ -254,26 +254,26 @@ fn only_the_compliance_server_answers_open_checks() {
     let signed_as =
         |until, signed| Answered { author: Author::Server { until, signed }, ..right.clone() };
     for (wrong, rule) in [
-        (Answered { check: Check::Ownership, ..right.clone() }, Rule::ClearanceInvalid),
-        (Answered { about: about(2), ..right.clone() }, Rule::ClearanceInvalid),
-        (Answered { record: Some(Digest([1; 32])), ..right.clone() }, Rule::ClearanceInvalid),
-        (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), Rule::ClearanceInvalid),
-        (signed_as(until, Signed { machine: COM, ..signed }), Rule::RoleMissing),
-        (signed_by_server(&ledger, ledger.now, about(2), Verdict::Clear), Rule::ClearanceInvalid),
+        (Answered { check: Check::Ownership, ..right.clone() }, ErrorCode::ClearanceInvalid),
+        (Answered { about: about(2), ..right.clone() }, ErrorCode::ClearanceInvalid),
+        (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ClearanceInvalid),
+        (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ClearanceInvalid),
+        (signed_as(until, Signed { machine: COM, ..signed }), ErrorCode::RoleMissing),
+        (signed_by_server(&ledger, ledger.now, about(2), Verdict::Clear), ErrorCode::ClearanceInvalid),
         (
             signed_by_server(&ledger, ledger.now.plus_seconds(HOUR), about(1), Verdict::Clear),
-            Rule::ClearanceInvalid,
+            ErrorCode::ClearanceInvalid,
         ),
         (
             Answered { author: Author::Officers { proposal: proposal_id(1) }, ..right.clone() },
-            Rule::ClearanceInvalid,
+            ErrorCode::ClearanceInvalid,
         ),
     ] {
         ledger.refused(Command::AnswerCheck(wrong), rule);
     }
     ledger.execute(Command::AnswerCheck(right.clone())).unwrap();
     answer(&mut ledger, about(1), Verdict::Refuse);
-    ledger.refused(Command::AnswerCheck(right), Rule::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(right), ErrorCode::ClearanceInvalid);
 }
 
 #[test]
@@ -347,17 +347,17 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
         unreachable!()
     };
     let by_maker = Command::Propose { proposal, subject, maker: ANN, expires_at };
-    ledger.refused(by_maker, Rule::RoleMissing);
+    ledger.refused(by_maker, ErrorCode::RoleMissing);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    ledger.refused(ledger.answer(proposal_id(1), ANN, Answer::Approve), Rule::ApproverNotInGroup);
+    ledger.refused(ledger.answer(proposal_id(1), ANN, Answer::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal_id(1), &[BEN]);
-    ledger.refused(clear(1), Rule::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     ledger.approve(proposal_id(1), &[CAT]);
     ledger.execute(clear(1)).unwrap();
     // A service that works again can't take this back, but it can refuse.
     ledger.wait(1);
     let waiting = signed_by_server(&ledger, ledger.now, about(1), Verdict::Waiting(Party::Service));
-    ledger.refused(Command::AnswerCheck(waiting), Rule::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ClearanceInvalid);
     answer(&mut ledger, about(1), Verdict::Refuse);
 }
 
@@ -365,7 +365,7 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
 fn without_a_compliance_quorum_nobody_clears_by_hand() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(by_hand(&ledger, 1, about(1)), Rule::PolicyInvalid);
+    ledger.refused(by_hand(&ledger, 1, about(1)), ErrorCode::PolicyInvalid);
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn a_clear_address_counts_for_its_own_client_only() {
     let about_address = |client| About::Address { network, address: address.clone(), client };
     answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), Verdict::Clear);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(clear(1), Rule::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     answer(&mut ledger, about_address(CLIENT), Verdict::Clear);
     ledger.execute(clear(1)).unwrap();
 }
@@ -423,7 +423,7 @@ fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
             About::Deposit(other),
             Verdict::Clear,
         )),
-        Rule::ClearanceInvalid,
+        ErrorCode::ClearanceInvalid,
     );
 }
 

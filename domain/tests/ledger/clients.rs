@@ -14,7 +14,7 @@ use crate::{
     policy,
 };
 use strongroom_domain::{
-    Aggregate as _, Amount, ClientId, Command, Digest, Rule, Timestamp,
+    Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
     charter::Signed,
     checks_of,
     clearance::{About, Check},
@@ -109,28 +109,28 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
     let days = |ledger: &TestLedger, days| active("basic", ledger.now.plus_seconds(days * DAY_S));
     let (for_a_day, for_a_week) = (days(&ledger, 1), days(&ledger, 7));
     set_buyer(&mut ledger, 1, for_a_week);
-    bookings::refused(&mut ledger, &sale("a", 1_000), Rule::ClientInactive);
+    bookings::refused(&mut ledger, &sale("a", 1_000), ErrorCode::ClientInactive);
     set(&mut ledger, 2, for_a_day);
     bookings::carry_out(&mut ledger, &sale("a", 1_000));
     ledger.wait(DAY_S);
-    bookings::refused(&mut ledger, &sale("b", 1_000), Rule::ReviewOverdue);
+    bookings::refused(&mut ledger, &sale("b", 1_000), ErrorCode::ReviewOverdue);
     let since = ledger.now;
     set(&mut ledger, 3, ClientStatus::Closed { since });
-    bookings::refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), Rule::ClientInactive);
+    bookings::refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), ErrorCode::ClientInactive);
 }
 
 #[test]
 fn a_client_is_paid_out_only_while_active() {
     let mut ledger = book_with_client_classes();
-    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), Rule::ClientInactive);
+    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::ClientInactive);
     let review_by = ledger.now.plus_seconds(DAY_S);
     set(&mut ledger, 1, active("basic", review_by));
     ledger.start_signing(1, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
     let since = ledger.now;
     set(&mut ledger, 2, ClientStatus::Closed { since });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClientInactive);
-    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), Rule::ClientInactive);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClientInactive);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ClientInactive);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn after_the_review_date_no_transfer_can_be_requested() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(60);
     assert_eq!(ledger.state.clients.reviews_by(ledger.now), 1);
-    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), Rule::ReviewOverdue);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ReviewOverdue);
     assert_eq!(ledger.authorised(1, 1), Ok(()), "what was requested before goes on");
 }
 
@@ -172,11 +172,11 @@ fn one_officer_can_only_make_a_status_stricter() {
     let near = ledger.now.plus_seconds(DAY_S);
     let far = ledger.now.plus_seconds(200 * DAY_S);
     for wrong in [active("professional", far), ClientStatus::Closed { since: ledger.now }] {
-        ledger.refused(by_officer(wrong), Rule::ClientStatus);
+        ledger.refused(by_officer(wrong), ErrorCode::ClientStatus);
     }
     ledger.execute(by_officer(active("basic", near))).unwrap();
-    ledger.refused(by_officer(active("professional", near)), Rule::ClientStatus);
-    ledger.refused(by_officer(active("unheard-of", near)), Rule::ClientStatus);
+    ledger.refused(by_officer(active("professional", near)), ErrorCode::ClientStatus);
+    ledger.refused(by_officer(active("unheard-of", near)), ErrorCode::ClientStatus);
 }
 
 #[test]
@@ -185,13 +185,13 @@ fn compliance_only_gives_new_clients_the_lowest_class() {
     let review_by = ledger.now.plus_seconds(DAY_S);
     let too_late = review_by.plus_seconds(1);
     for wrong in [active("professional", review_by), active("basic", too_late)] {
-        ledger.refused(by_server(&ledger, wrong), Rule::ClientStatus);
+        ledger.refused(by_server(&ledger, wrong), ErrorCode::ClientStatus);
     }
     let admit = by_server(&ledger, active("basic", review_by));
     let count = ledger.execute(admit.clone()).unwrap().len();
     assert_eq!((count, ledger.execute(admit)), (1, Ok(Vec::new())), "it is repeated");
     ledger.wait(60);
-    ledger.refused(by_server(&ledger, active("basic", too_late)), Rule::ClientStatus);
+    ledger.refused(by_server(&ledger, active("basic", too_late)), ErrorCode::ClientStatus);
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn a_lower_class_of_clients_never_allows_more() {
         if is_valid {
             ledger.clone().execute(change).unwrap();
         } else {
-            ledger.refused(change, Rule::PolicyInvalid);
+            ledger.refused(change, ErrorCode::PolicyInvalid);
         }
     }
 }
@@ -292,5 +292,5 @@ fn officers_sign_which_clients_get_which_status() {
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();
     let status = active("basic", review_by);
     let subject = SetClientStatus { clients, status, record: Digest([7; 32]) }.into();
-    ledger.refused(ask_by_compliance(&ledger, 2, subject), Rule::ClientStatus);
+    ledger.refused(ask_by_compliance(&ledger, 2, subject), ErrorCode::ClientStatus);
 }

@@ -8,7 +8,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, KeyId, Network, ProposalId, Rule, SignerId, Spends,
+    Amount, Branch, Bytes, Command, KeyId, Network, ProposalId, ErrorCode, SignerId, Spends,
     key::{CeremonyPlan, CosignerProven, Protocol},
     proposal::Abandon,
     transfer::{
@@ -153,7 +153,7 @@ fn others_can_complete_an_attempt_after_the_next_one_was_signed() {
     ledger.execute(find(1)).unwrap();
     assert!(matches!(ledger.state.transfers[&transfer(1)], Transfer::Broadcast(_)));
     // Replacements must cost more than both now.
-    ledger.refused(find(3), Rule::AttemptState);
+    ledger.refused(find(3), ErrorCode::AttemptState);
 }
 
 /// Signatures are part of a transaction's id on some networks, such as Bitcoin Cash.
@@ -173,16 +173,16 @@ fn an_attempt_takes_the_signatures_that_the_network_has() {
 fn only_an_earlier_unsigned_attempt_can_be_found() {
     let mut ledger = superseded();
     for attempt in [0, 2, 3] {
-        ledger.refused(find(attempt), Rule::AttemptState);
+        ledger.refused(find(attempt), ErrorCode::AttemptState);
     }
     // The same transaction under another number is the current one.
     let mut again = partly_signed();
     again.execute(attempt(&again, 2, &[signer(2)])).unwrap();
-    again.refused(find(1), Rule::AttemptState);
+    again.refused(find(1), ErrorCode::AttemptState);
     let mut early = wallet_of(&[signer(1), signer(2)], 1);
-    early.refused(find(1), Rule::TransferState);
+    early.refused(find(1), ErrorCode::TransferState);
     early.approve_transfer(1, LTC_WALLET, 1_000);
-    early.refused(find(1), Rule::TransferState);
+    early.refused(find(1), ErrorCode::TransferState);
     ledger.execute(find(1)).unwrap();
 }
 
@@ -227,19 +227,19 @@ fn a_partial_signature_after_a_reorganisation_changes_nothing() {
 fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
     for (attempt, place) in [(1, 0), (1, 4), (2, 1), (0, 1)] {
-        ledger.refused(partial(attempt, place), Rule::AttemptState);
+        ledger.refused(partial(attempt, place), ErrorCode::AttemptState);
     }
     for signatures in [vec![], vec![Bytes(vec![5; 63])], vec![Bytes(vec![5; 64]), Bytes(vec![])]] {
         let partial = PartiallySigned { signatures, ..part(1, 1) };
         let record = Command::RecordPartial { transfer: transfer(1), partial };
-        ledger.refused(record, Rule::AttemptState);
+        ledger.refused(record, ErrorCode::AttemptState);
     }
     let mut single = TestLedger::funded();
     single.start_signing(1, LTC_WALLET, 1_000);
-    single.refused(partial(1, 1), Rule::AttemptState);
+    single.refused(partial(1, 1), ErrorCode::AttemptState);
     single.refused(
         Command::RecordPartial { transfer: transfer(9), partial: part(1, 1) },
-        Rule::TransferState,
+        ErrorCode::TransferState,
     );
 }
 
@@ -250,7 +250,7 @@ fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let strange: [&[SignerId]; 3] = [&[], &[signer(3)], &[signer(1), signer(1)]];
     for signers in strange {
-        ledger.refused(attempt(&ledger, 1, signers), Rule::AttemptState);
+        ledger.refused(attempt(&ledger, 1, signers), ErrorCode::AttemptState);
     }
     // One signer, and the outside cosigner.
     ledger.execute(attempt(&ledger, 1, &[signer(2)])).unwrap();
@@ -273,7 +273,7 @@ fn partial_signatures_count_for_a_repeated_transaction() {
     ledger.execute(partial(1, 3)).unwrap();
     ledger.execute(attempt(&ledger, 2, &[signer(2)])).unwrap();
     assert_eq!(places(&ledger), [3], "the same transaction");
-    ledger.refused(partial(1, 1), Rule::AttemptState);
+    ledger.refused(partial(1, 1), ErrorCode::AttemptState);
     let Command::AuthoriseAttempt { transfer, attempt, spends } =
         attempt(&ledger, 3, &[signer(1), signer(2)])
     else {
@@ -288,7 +288,7 @@ fn partial_signatures_count_for_a_repeated_transaction() {
 #[test]
 fn a_transfer_with_outside_cosigners_never_fails() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
-    ledger.refused(ledger.fail(1), Rule::TransferAbstentions);
+    ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
     let Command::AuthoriseAttempt { transfer: id, attempt, .. } =
         attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
@@ -298,7 +298,7 @@ fn a_transfer_with_outside_cosigners_never_fails() {
     ledger.execute(Command::AuthoriseReturn { transfer: id, returned }).unwrap();
     assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
     let mut ledger = signing(&[signer(1)], 2);
-    ledger.refused(ledger.fail(1), Rule::TransferAbstentions);
+    ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
     let abandon = Abandon { transfer: transfer(1), excluded_by: None }.into();
     let proposal = ProposalId(Uuid::from_u128(0xe9));
     let maker = MAKER;
@@ -333,7 +333,7 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     let tier = Tier::Hot;
     let create =
         Command::CreateWallet { wallet: LTC_WALLET, network, key: MULTISIG, tier, person: MAKER };
-    half.refused(create, Rule::KeyUnproven);
+    half.refused(create, ErrorCode::KeyUnproven);
 }
 
 #[test]
@@ -345,12 +345,12 @@ fn a_multisig_key_needs_a_spare_cosigner_and_one_of_our_signers() {
         if let Command::RequestKey { plan, .. } = &mut command {
             plan.threshold = threshold;
         }
-        ledger.refused(command, Rule::CeremonyPlan);
+        ledger.refused(command, ErrorCode::CeremonyPlan);
     }
     let mut ledger = TestLedger::founded();
     let mut twice = request_multisig(&[signer(1)], 2);
     if let Command::RequestKey { cosigners, .. } = &mut twice {
         cosigners[1].key = cosigners[0].key.clone();
     }
-    ledger.refused(twice, Rule::CeremonyPlan);
+    ledger.refused(twice, ErrorCode::CeremonyPlan);
 }

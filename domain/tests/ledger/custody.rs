@@ -6,7 +6,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, Network,
-    ProposalId, Rule, State, Stream, Token,
+    ProposalId, ErrorCode, State, Stream, Token,
     account::Claim,
     clearance::About,
     clearance_status, decide,
@@ -32,22 +32,22 @@ fn ids_are_taken_once() {
     let client = CLIENT;
     ledger.refused(
         Command::OpenAccount { account, client, asset: LTC, person: MAKER },
-        Rule::IdTaken,
+        ErrorCode::IdTaken,
     );
     let wallet = LTC_WALLET;
     let network = Network::LITECOIN_REGTEST;
     let key = FROST_KEY;
     let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER };
-    ledger.refused(create, Rule::IdTaken);
+    ledger.refused(create, ErrorCode::IdTaken);
 }
 
 #[test]
 fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
     let mut ledger = TestLedger::with_wallets();
-    ledger.refused(name_requested(MAKER, LTC_ACCOUNT, "case 7"), Rule::RoleMissing);
-    ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), Rule::ReasonMissing);
+    ledger.refused(name_requested(MAKER, LTC_ACCOUNT, "case 7"), ErrorCode::RoleMissing);
+    ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), ErrorCode::ReasonMissing);
     let unknown = AccountId(Uuid::from_u128(0x2f));
-    ledger.refused(name_requested(AUDITOR, unknown, "case 7"), Rule::AccountState);
+    ledger.refused(name_requested(AUDITOR, unknown, "case 7"), ErrorCode::AccountState);
     // Each request is an entry, also a repeated one.
     for _ in 0..2 {
         let events = ledger.execute(name_requested(AUDITOR, LTC_ACCOUNT, "case 7")).unwrap();
@@ -58,7 +58,7 @@ fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
 #[test]
 fn addresses_are_derived_in_order_and_belong_to_an_account() {
     let mut ledger = TestLedger::with_wallets();
-    let rule = Rule::AddressState;
+    let rule = ErrorCode::AddressState;
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), rule);
     ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), rule);
     ledger.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), rule);
@@ -71,9 +71,9 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
     derived.account = None;
     ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, rule);
     derived.account = Some(ETH_ACCOUNT);
-    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, Rule::AccountState);
+    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, ErrorCode::AccountState);
     derived.account = Some(AccountId(Uuid::from_u128(0x2f)));
-    ledger.refused(Command::DeriveAddress { wallet, derived }, Rule::AccountState);
+    ledger.refused(Command::DeriveAddress { wallet, derived }, ErrorCode::AccountState);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_key_that_cannot_derive_has_one_address() {
     let again = derive(ETH_WALLET, eth_address(), Branch::Deposit, 0);
     assert_eq!(ledger.execute(again), Ok(vec![]));
     let second = derive(ETH_WALLET, address("0xSecond"), Branch::Deposit, 1);
-    ledger.refused(second, Rule::WalletSingleAddress);
+    ledger.refused(second, ErrorCode::WalletSingleAddress);
 }
 
 #[test]
@@ -90,14 +90,14 @@ fn a_deposit_is_credited_at_its_confirmations() {
     let mut ledger = TestLedger::with_wallets();
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let credit = |confirmations| Command::CreditDeposit { deposit, confirmations };
-    ledger.refused(credit(3), Rule::DepositState);
+    ledger.refused(credit(3), ErrorCode::DepositState);
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
     assert_eq!(ledger.execute(Command::SeeDeposit { deposit, seen }), Ok(vec![]));
-    ledger.refused(credit(2), Rule::DepositState);
+    ledger.refused(credit(2), ErrorCode::DepositState);
     assert_eq!(totals(&ledger), (0, 0, 0));
     ledger.execute(credit(3)).unwrap();
     assert_eq!(totals(&ledger), (5_000, 0, 0));
-    ledger.refused(credit(4), Rule::DepositState);
+    ledger.refused(credit(4), ErrorCode::DepositState);
 }
 
 #[test]
@@ -106,16 +106,16 @@ fn a_deposit_must_match_its_place_and_address() {
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     let see = |deposit, seen| Command::SeeDeposit { deposit, seen };
     let other = DepositId(Uuid::from_u128(9));
-    ledger.refused(see(other, seen.clone()), Rule::DepositState);
+    ledger.refused(see(other, seen.clone()), ErrorCode::DepositState);
     let mut wrong = seen.clone();
     wrong.account = ETH_ACCOUNT;
-    ledger.refused(see(deposit, wrong), Rule::AddressState);
+    ledger.refused(see(deposit, wrong), ErrorCode::AddressState);
     let mut wrong = seen.clone();
     wrong.address = address("rltc1qchange");
-    ledger.refused(see(deposit, wrong), Rule::AddressState);
+    ledger.refused(see(deposit, wrong), ErrorCode::AddressState);
     let mut wrong = seen;
     wrong.amount = Amount::ZERO;
-    ledger.refused(see(deposit, wrong), Rule::AmountInvalid);
+    ledger.refused(see(deposit, wrong), ErrorCode::AmountInvalid);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_deposit_reorganised_before_it_is_final_changes_no_balance() {
     let (deposit, mut seen) = seen(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    ledger.refused(Command::CreditDeposit { deposit, confirmations: 9 }, Rule::DepositState);
+    ledger.refused(Command::CreditDeposit { deposit, confirmations: 9 }, ErrorCode::DepositState);
     seen.block = block(9);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
@@ -138,7 +138,7 @@ fn a_final_deposit_that_is_reorganised_is_taken_back() {
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     assert_eq!(totals(&ledger), (0, 0, 0));
-    ledger.refused(Command::ReorganiseDeposit { deposit }, Rule::DepositState);
+    ledger.refused(Command::ReorganiseDeposit { deposit }, ErrorCode::DepositState);
     ledger.deposit(LTC_WALLET, 1, 5_000);
     assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
@@ -152,7 +152,7 @@ fn a_spent_deposit_that_is_reorganised_leaves_a_shortfall() {
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     // Only 5 000 less the hold of 4 000 could be taken back.
     assert_eq!(totals(&ledger), (4_000, 4_000, 4_000));
-    ledger.refused(ledger.request(2, LTC_WALLET, 1), Rule::AccountShortfall);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1), ErrorCode::AccountShortfall);
     ledger.deposit(LTC_WALLET, 2, 4_500);
     assert_eq!(totals(&ledger), (4_500, 4_000, 0));
     ledger.execute(ledger.fail(1)).unwrap();
@@ -205,7 +205,7 @@ fn a_deposit_is_settled_once_a_later_one_shows_how_deep_it_is() {
     ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
     assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
     assert_eq!(ledger.execute(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
-    ledger.refused(Command::ReorganiseDeposit { deposit: first }, Rule::DepositState);
+    ledger.refused(Command::ReorganiseDeposit { deposit: first }, ErrorCode::DepositState);
     ledger.execute(Command::ReorganiseDeposit { deposit: later.0 }).unwrap();
 }
 
@@ -296,5 +296,5 @@ fn only_signers_of_the_charter_can_be_reached_or_lost() {
     assert_eq!(ledger.execute(reach(&ledger, 1)), Ok(vec![]));
     assert_eq!(ledger.execute(lose()).unwrap().len(), 1);
     assert_eq!(ledger.execute(lose()), Ok(vec![]));
-    ledger.refused(reach(&ledger, 99), Rule::SignerState);
+    ledger.refused(reach(&ledger, 99), ErrorCode::SignerState);
 }

@@ -8,7 +8,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, DifferenceId, Network, PersonId, Rule,
+    Amount, Command, DepositId, DifferenceId, Network, PersonId, ErrorCode,
     deposit::{DepositSeen, Origin},
     price::Quoted,
     proposal::CreditDifference,
@@ -30,18 +30,18 @@ fn a_price_is_signed_by_the_policys_source() {
     assert_eq!(ledger.state.prices.of(LTC).unwrap().minor_units, Amount::new(9_100));
     let later = ledger.now.plus_seconds(1);
     let forged = Quoted { minor_units: Amount::new(1), ..quoted(later, 9_200) };
-    ledger.refused(Command::QuotePrice(forged), Rule::PriceInvalid);
+    ledger.refused(Command::QuotePrice(forged), ErrorCode::PriceInvalid);
     let other = Quoted { currency: label("eur"), ..quoted(later, 9_200) };
-    ledger.refused(Command::QuotePrice(other), Rule::PriceInvalid);
+    ledger.refused(Command::QuotePrice(other), ErrorCode::PriceInvalid);
     let tomorrow = quoted(ledger.now.plus_seconds(86_400), 9_200);
-    ledger.refused(Command::QuotePrice(tomorrow), Rule::PriceInvalid);
+    ledger.refused(Command::QuotePrice(tomorrow), ErrorCode::PriceInvalid);
     assert_eq!(ledger.execute(Command::QuotePrice(quoted(ledger.now, 9_100))).unwrap(), []);
 }
 
 #[test]
 fn without_a_source_there_are_no_prices() {
     let mut ledger = TestLedger::founded();
-    ledger.refused(Command::QuotePrice(quoted(ledger.now, 9_100)), Rule::PriceInvalid);
+    ledger.refused(Command::QuotePrice(quoted(ledger.now, 9_100)), ErrorCode::PriceInvalid);
 }
 
 #[test]
@@ -49,13 +49,13 @@ fn a_difference_is_explained_by_its_owner_or_an_officer() {
     let mut ledger = TestLedger::with_officers();
     let stranger =
         DifferenceFound { owner: PersonId(Uuid::from_u128(0x99)), ..balance_difference(1, 15) };
-    ledger.refused(Command::FindDifference(stranger), Rule::RoleMissing);
+    ledger.refused(Command::FindDifference(stranger), ErrorCode::RoleMissing);
     let report = DifferenceFound { owner: AUDITOR, ..balance_difference(1, 15) };
     ledger.execute(Command::FindDifference(report)).unwrap();
     assert_eq!(ledger.execute(Command::FindDifference(balance_difference(2, 15))).unwrap(), []);
-    ledger.refused(resolved(1, MAKER), Rule::RoleMissing);
+    ledger.refused(resolved(1, MAKER), ErrorCode::RoleMissing);
     ledger.execute(resolved(1, OLA)).unwrap();
-    ledger.refused(resolved(1, OLA), Rule::DifferenceState);
+    ledger.refused(resolved(1, OLA), ErrorCode::DifferenceState);
     let report = DifferenceFound { owner: AUDITOR, ..balance_difference(3, 16) };
     ledger.execute(Command::FindDifference(report)).unwrap();
     ledger.execute(resolved(3, AUDITOR)).unwrap();
@@ -82,10 +82,10 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     let difference = report.difference;
     let before = claimed(&ledger);
     let credit = |amount| CreditDifference { difference, amount: Amount::new(amount) }.into();
-    ledger.refused(propose(&ledger, 1, credit(5_000)), Rule::DifferenceState);
+    ledger.refused(propose(&ledger, 1, credit(5_000)), ErrorCode::DifferenceState);
     ledger.execute(Command::FindDifference(report)).unwrap();
     for amount in [0, 5_001] {
-        ledger.refused(propose(&ledger, 1, credit(amount)), Rule::DifferenceState);
+        ledger.refused(propose(&ledger, 1, credit(amount)), ErrorCode::DifferenceState);
     }
     ledger.execute(propose(&ledger, 1, credit(4_000))).unwrap();
     ledger.execute(propose(&ledger, 2, credit(5_000))).unwrap();
@@ -94,7 +94,7 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(claimed(&ledger), before + 4_000);
     // It is closed, so nobody is credited twice. The next comparison finds the rest.
-    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), Rule::DifferenceState);
+    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), ErrorCode::DifferenceState);
     let rest = surplus(&ledger, 2, 1_000);
     assert_eq!(ledger.execute(Command::FindDifference(rest)).unwrap().len(), 1);
 }
@@ -113,10 +113,10 @@ fn a_deposit_within_a_difference_is_not_credited_again() {
     let mut resolving = ledger.clone();
     resolving.execute(resolved(1, OLA)).unwrap();
     resolving.execute(see.clone()).unwrap();
-    ledger.refused(see.clone(), Rule::DifferenceState);
+    ledger.refused(see.clone(), ErrorCode::DifferenceState);
     ledger.execute(propose(&ledger, 1, CreditDifference { difference, amount }.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(see, Rule::DifferenceState);
+    ledger.refused(see, ErrorCode::DifferenceState);
     ledger.deposit(ETH_WALLET, 10, 1);
 }
 
@@ -130,7 +130,7 @@ fn only_a_quorum_turns_a_difference_into_a_deposit() {
     assert_eq!(claimed(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
     let seen = DepositSeen { origin: Origin::Difference, place, ..usual };
-    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::DepositState);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
 }
 
 /// A wallet with many addresses has many clients, and each UTXO is spent by its id.
@@ -141,5 +141,5 @@ fn a_difference_in_utxos_is_credited_to_nobody() {
     let difference = DifferenceId(Uuid::from_u128(1));
     let amount = Amount::new(5);
     let subject = CreditDifference { difference, amount }.into();
-    ledger.refused(propose(&ledger, 1, subject), Rule::DifferenceState);
+    ledger.refused(propose(&ledger, 1, subject), ErrorCode::DifferenceState);
 }

@@ -5,7 +5,7 @@
 
 use crate::{commands::*, ledger::*, names::*, signer_programs::reach};
 use strongroom_domain::{
-    Command, DepositId, Intent, Network, ProposalId, REMEMBERED_S, Rule, Spends, Timestamp,
+    Command, DepositId, Intent, Network, ProposalId, REMEMBERED_S, ErrorCode, Spends, Timestamp,
     TransferId,
     deposit::{BlockRef, DepositSeen},
     statement::Answer,
@@ -97,13 +97,13 @@ fn ids_of_forgotten_payments_and_proposals_are_refused() {
     ledger.execute(request(&ledger, old, old)).unwrap();
     ledger.execute(Command::CancelProposal { proposal: ProposalId(old), person: MAKER }).unwrap();
     ledger.wait(3_600);
-    ledger.refused(request(&ledger, old, old), Rule::IdTaken);
+    ledger.refused(request(&ledger, old, old), ErrorCode::IdTaken);
     forget(&mut ledger);
     assert!(ledger.state.transfers.is_empty() && ledger.state.proposals.is_empty());
     assert!(ledger.state.has_ended(TransferId(old)));
     let new = dated(ledger.now);
     for (transfer, proposal) in [(old, new), (new, old), (older, new), (new, older)] {
-        ledger.refused(request(&ledger, transfer, proposal), Rule::IdDate);
+        ledger.refused(request(&ledger, transfer, proposal), ErrorCode::IdDate);
     }
     // The next higher id is new.
     let next = Uuid::from_u128(old.as_u128() + 1);
@@ -118,7 +118,7 @@ fn ids_from_the_future_are_refused() {
     let latest = dated(ledger.now.plus_seconds(86_400));
     let future = dated(Timestamp::from_micros(ledger.now.plus_seconds(86_400).micros() + 1_000));
     for (transfer, proposal) in [(future, now), (now, future), (Uuid::max(), now)] {
-        ledger.refused(request(&ledger, transfer, proposal), Rule::IdDate);
+        ledger.refused(request(&ledger, transfer, proposal), ErrorCode::IdDate);
     }
     ledger.execute(request(&ledger, latest, latest)).unwrap();
 }
@@ -149,15 +149,15 @@ fn a_forgotten_deposit_is_not_credited_again() {
     forget(&mut ledger);
     assert!(ledger.execute(see(3)).unwrap().is_empty(), "the server can read the block again");
     deposit(&mut ledger, 2_000);
-    ledger.refused(see(1), Rule::DepositState);
-    ledger.refused(see(3), Rule::DepositState);
+    ledger.refused(see(1), ErrorCode::DepositState);
+    ledger.refused(see(3), ErrorCode::DepositState);
     // Nobody can tell whether this one was credited, too.
     let place = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
     let deposit = DepositId::of(Network::ETHEREUM_DEV, place.as_str());
     let late =
         Command::SeeDeposit { deposit, seen: DepositSeen { place: place.to_string(), ..usual } };
-    ledger.refused(late, Rule::DepositState);
+    ledger.refused(late, ErrorCode::DepositState);
     ledger.execute(see(4)).unwrap();
 }
 
@@ -172,5 +172,5 @@ fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
     let recent = DepositSeen { block: BlockRef { height: 2_001, ..block(1) }, ..real.clone() };
     ledger.execute(Command::SeeDeposit { deposit, seen: recent }).unwrap();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    ledger.refused(Command::SeeDeposit { deposit, seen: real }, Rule::DepositState);
+    ledger.refused(Command::SeeDeposit { deposit, seen: real }, ErrorCode::DepositState);
 }

@@ -111,7 +111,7 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
     for (n, wallet) in [(3, LTC_WALLET), (4, ETH_WALLET)] {
         ledger.start_signing(n, wallet, 1_000);
         let reason = "its bytes pay somebody else".to_owned();
-        let rule = strongroom_domain::Rule::SignerIntentMismatch;
+        let rule = strongroom_domain::ErrorCode::SignerIntentMismatch;
         let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
         put(&mut ledger, Command::RecordRefusal { transfer: transfer(n), refused });
         let failure = ledger.fail(n);

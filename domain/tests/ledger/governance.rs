@@ -5,7 +5,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Bytes, Command, Digest, Event, PersonId, ProposalId, Rule,
+    Amount, Bytes, Command, Digest, Event, PersonId, ProposalId, ErrorCode,
     approval_key::{ApprovalKey, Evidence},
     can_answer,
     charter::{Governance, Machine, OutsideWitness, PeopleChange, Person, Role, Witnessing},
@@ -47,7 +47,7 @@ pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: PeopleChange) {
     propose_and_approve(ledger, n, Subject::People(change));
 }
 
-fn refused(ledger: &TestLedger, change: PeopleChange, rule: Rule) {
+fn refused(ledger: &TestLedger, change: PeopleChange, rule: ErrorCode) {
     let mut ledger = ledger.clone();
     let command = people(&ledger, 99, &change);
     ledger.refused(command, rule);
@@ -206,10 +206,10 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     more.outside.push(OutsideWitness { name, key, ..founded.outside[0].clone() });
     change(&mut ledger, 1, PeopleChange::ChangeWitnesses(more.clone()));
     assert_eq!(charter_in_force(&ledger).witnesses(), signers + 3);
-    refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), Rule::PeopleChange);
+    refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), ErrorCode::PeopleChange);
     // A signer's key would count twice.
     more.outside[0].key = public(&witness_key_of(1));
-    refused(&ledger, PeopleChange::ChangeWitnesses(more), Rule::CharterInvalid);
+    refused(&ledger, PeopleChange::ChangeWitnesses(more), ErrorCode::CharterInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..founded };
     change(&mut ledger, 2, PeopleChange::ChangeWitnesses(signers_only));
     assert_eq!(charter_in_force(&ledger).witnesses(), signers);
@@ -241,18 +241,18 @@ fn both_log_keys_must_be_new_and_valid() {
         let log_key_ml_dsa_44 = ml_dsa_44.clone();
         refused(&ledger, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
     };
-    refuses(&charter.log_key, &ml_dsa_44, Rule::PeopleChange);
-    refuses(&ed25519, &charter.log_key_ml_dsa_44, Rule::PeopleChange);
-    refuses(&Bytes(vec![0; 31]), &ml_dsa_44, Rule::CharterInvalid);
-    refuses(&ed25519, &Bytes(vec![0x77; 1311]), Rule::CharterInvalid);
+    refuses(&charter.log_key, &ml_dsa_44, ErrorCode::PeopleChange);
+    refuses(&ed25519, &charter.log_key_ml_dsa_44, ErrorCode::PeopleChange);
+    refuses(&Bytes(vec![0; 31]), &ml_dsa_44, ErrorCode::CharterInvalid);
+    refuses(&ed25519, &Bytes(vec![0x77; 1311]), ErrorCode::CharterInvalid);
     // These are the keys of a witness and of an approver.
-    refuses(&public(&witness_key_of(1)), &ml_dsa_44, Rule::CharterInvalid);
-    refuses(&public(&key_of(ANN.0)), &ml_dsa_44, Rule::ApprovalKeyInvalid);
+    refuses(&public(&witness_key_of(1)), &ml_dsa_44, ErrorCode::CharterInvalid);
+    refuses(&public(&key_of(ANN.0)), &ml_dsa_44, ErrorCode::ApprovalKeyInvalid);
 }
 
 #[test]
 fn log_keys_stay_while_a_proof_of_reserves_is_open() {
-    refused(&crate::reserves::looked_at(), new_log_keys(), Rule::ReservesState);
+    refused(&crate::reserves::looked_at(), new_log_keys(), ErrorCode::ReservesState);
 }
 
 fn machine(roles: &[Role]) -> Machine {
@@ -270,14 +270,14 @@ fn machine(roles: &[Role]) -> Machine {
 fn a_machine_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), Rule::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::CharterInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
         let machine = Machine { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&ledger, PeopleChange::EnrolMachine(machine), Rule::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::CharterInvalid);
     }
     change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
-    refused(&ledger, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), Rule::PeopleChange);
+    refused(&ledger, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), ErrorCode::PeopleChange);
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {
@@ -291,12 +291,12 @@ fn a_machine_can_request_but_never_approve() {
 #[test]
 fn the_last_administrator_cannot_leave() {
     let mut ledger = TestLedger::with_officers();
-    refused(&ledger, PeopleChange::Remove { person: ADA }, Rule::LastAdministrator);
+    refused(&ledger, PeopleChange::Remove { person: ADA }, ErrorCode::LastAdministrator);
     let person = ADA;
     let roles = [Role::Viewer].into();
     let groups = BTreeSet::new();
     let demote = PeopleChange::ChangeRights { person, roles, groups };
-    refused(&ledger, demote.clone(), Rule::LastAdministrator);
+    refused(&ledger, demote.clone(), ErrorCode::LastAdministrator);
     let second = Person { roles: [Role::Administrator].into(), ..self::person(EVA, &[], &[]) };
     change(&mut ledger, 1, PeopleChange::Enrol(second));
     change(&mut ledger, 2, demote);
@@ -307,7 +307,7 @@ fn an_administrator_has_no_say_over_funds() {
     let ledger = TestLedger::with_officers();
     for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
         let both = person(EVA, &[Role::Administrator, role], &[]);
-        refused(&ledger, PeopleChange::Enrol(both), Rule::RoleSeparation);
+        refused(&ledger, PeopleChange::Enrol(both), ErrorCode::RoleSeparation);
     }
     let watching = person(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
     let mut ledger = ledger;
@@ -324,24 +324,24 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // If Ann makes the request, only three are left.
-    refused(&ledger, change_quorum(&four), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&four), ErrorCode::QuorumUnmeetable);
     let strangers = [Requirement { approvals: 2, group: label("nobody") }];
-    refused(&ledger, change_quorum(&strangers), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&strangers), ErrorCode::QuorumUnmeetable);
     let single = [Requirement { approvals: 1, group: label("treasury") }];
-    refused(&ledger, change_quorum(&single), Rule::QuorumUnmeetable);
-    refused(&ledger, change_quorum(&[]), Rule::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&single), ErrorCode::QuorumUnmeetable);
+    refused(&ledger, change_quorum(&[]), ErrorCode::QuorumUnmeetable);
     change(&mut ledger, 1, change_quorum(&three));
     for person in [BEN, CAT, DAN] {
-        refused(&ledger, PeopleChange::Remove { person }, Rule::QuorumUnmeetable);
+        refused(&ledger, PeopleChange::Remove { person }, ErrorCode::QuorumUnmeetable);
         let key = public(&key_of(person.0));
-        refused(&ledger, PeopleChange::RemoveKey { person, key }, Rule::QuorumUnmeetable);
+        refused(&ledger, PeopleChange::RemoveKey { person, key }, ErrorCode::QuorumUnmeetable);
     }
 }
 
 #[test]
 fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
     let ledger = TestLedger::with_officers();
-    let wrong = Rule::ApprovalKeyInvalid;
+    let wrong = ErrorCode::ApprovalKeyInvalid;
     let add = |person, key| PeopleChange::AddKey { person, key };
     let theirs = ApprovalKey::Ed25519 { key: public(&key_of(BEN.0)) };
     refused(&ledger, add(CAT, theirs), wrong);
@@ -350,15 +350,15 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
         add(CAT, ApprovalKey::P256 { key: Bytes([vec![2], vec![0xff; 32]].concat()) }),
         wrong,
     );
-    refused(&ledger, add(OLA, passkey(1)), Rule::CharterInvalid);
-    refused(&ledger, add(EVA, passkey(1)), Rule::PeopleChange);
-    refused(&ledger, PeopleChange::RemoveKey { person: CAT, key: point(1) }, Rule::PeopleChange);
+    refused(&ledger, add(OLA, passkey(1)), ErrorCode::CharterInvalid);
+    refused(&ledger, add(EVA, passkey(1)), ErrorCode::PeopleChange);
+    refused(&ledger, PeopleChange::RemoveKey { person: CAT, key: point(1) }, ErrorCode::PeopleChange);
     let mut grouped = person(EVA, &[Role::Viewer], &["treasury"]);
-    refused(&ledger, PeopleChange::Enrol(grouped.clone()), Rule::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(grouped.clone()), ErrorCode::CharterInvalid);
     grouped.roles.clear();
-    refused(&ledger, PeopleChange::Enrol(grouped), Rule::CharterInvalid);
-    refused(&ledger, PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])), Rule::PeopleChange);
-    refused(&ledger, PeopleChange::Remove { person: EVA }, Rule::PeopleChange);
+    refused(&ledger, PeopleChange::Enrol(grouped), ErrorCode::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])), ErrorCode::PeopleChange);
+    refused(&ledger, PeopleChange::Remove { person: EVA }, ErrorCode::PeopleChange);
 }
 
 #[test]
@@ -372,7 +372,7 @@ fn people_without_the_right_to_propose_are_refused() {
         if ok {
             ledger.execute(command).unwrap();
         } else {
-            ledger.refused(command, Rule::RoleMissing);
+            ledger.refused(command, ErrorCode::RoleMissing);
         }
     }
 }
@@ -386,14 +386,14 @@ fn passkeys_and_tokens_can_approve_too() {
     ledger.execute(people(&ledger, 3, &PeopleChange::Remove { person: COM })).unwrap();
     let yes = Answer::Approve;
     let text = ledger.statement(proposal_id(3), CAT, yes);
-    let wrong = Rule::ApprovalSignature;
+    let wrong = ErrorCode::ApprovalSignature;
     let others = ledger.statement(proposal_id(3), DAN, yes);
     ledger.refused(answer_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
     let phished = assertion(3, &text, "https://custody.example.evil.test");
     ledger.refused(answer_with(3, CAT, point(3), phished, yes), wrong);
     ledger.refused(answer_with(3, CAT, point(3), assertion(4, &text, ORIGIN), yes), wrong);
     let unknown = assertion(4, &text, ORIGIN);
-    ledger.refused(answer_with(3, CAT, point(4), unknown, yes), Rule::ApprovalKeyUnknown);
+    ledger.refused(answer_with(3, CAT, point(4), unknown, yes), ErrorCode::ApprovalKeyUnknown);
     let done =
         ledger.execute(answer_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
     assert!(matches!(&done[0], Event::Proposal(ProposalEvent::Approved(_))), "{done:?}");
@@ -420,7 +420,7 @@ fn people_who_leave_do_not_count_any_more() {
     let key = public(&key_of(CAT.0));
     change(&mut ledger, 3, PeopleChange::RemoveKey { person: CAT, key });
     let refusal = ledger.authorised(1, 1).unwrap_err();
-    assert_eq!(refusal.rule, Rule::SignerQuorum, "with a key that is Cat's no more: {refusal}");
+    assert_eq!(refusal.rule, ErrorCode::SignerQuorum, "with a key that is Cat's no more: {refusal}");
 }
 
 /// Replaces Cat's key.
@@ -442,10 +442,10 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
         };
         assert_eq!(can_answer(&ledger, CAT), None);
         ledger.execute(ledger.answer(transfer_proposal(1), CAT, before)).unwrap();
-        assert_eq!(can_answer(&ledger, CAT), Some(Rule::AlreadyAnswered));
+        assert_eq!(can_answer(&ledger, CAT), Some(ErrorCode::AlreadyAnswered));
         replace_key(&mut ledger, 1);
         assert_eq!(can_answer(&ledger, CAT), None, "the old answer doesn't count");
-        assert_eq!(can_answer(&ledger, MAKER), Some(Rule::MakerChecker));
+        assert_eq!(can_answer(&ledger, MAKER), Some(ErrorCode::MakerChecker));
         let text = ledger.statement(transfer_proposal(1), CAT, Answer::Approve);
         let again = Command::AnswerProposal {
             proposal: transfer_proposal(1),
@@ -455,7 +455,7 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
             evidence: assertion(3, &text, ORIGIN),
         };
         ledger.execute(again.clone()).unwrap();
-        ledger.refused(again, Rule::AlreadyAnswered);
+        ledger.refused(again, ErrorCode::AlreadyAnswered);
         ledger.approve(transfer_proposal(1), &[BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
         assert_eq!(ledger.authorised(1, 1), Ok(()));
@@ -491,7 +491,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     approved.execute(approved.request(1, LTC_WALLET, WAITS_ABOVE + 1)).unwrap();
     approved.approve(transfer_proposal(1), &[CAT, DAN]);
     for mut ledger in [open, approved] {
-        ledger.refused(expire(), Rule::ProposalExpiry);
+        ledger.refused(expire(), ErrorCode::ProposalExpiry);
         change(&mut ledger, 1, PeopleChange::Remove { person: DAN });
         ledger.execute(expire()).unwrap();
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
@@ -505,24 +505,24 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     let mut ledger = book_with_policy_delay();
     let enact = Command::EnactPolicy { proposal: proposal_id(1) };
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(without_exchange(&ledger)))).unwrap();
-    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
     ledger.wait(DELAY_S - 1);
-    ledger.refused(enact.clone(), Rule::PolicyDelay);
+    ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
     let mut vetoed = ledger.clone();
     let veto = |officer| Command::VetoProposal { proposal: proposal_id(1), person: officer };
-    vetoed.refused(veto(ANN), Rule::RoleMissing);
+    vetoed.refused(veto(ANN), ErrorCode::RoleMissing);
     vetoed.execute(veto(OLA)).unwrap();
     vetoed.wait(DELAY_S);
-    vetoed.refused(enact.clone(), Rule::ProposalNotOpen);
+    vetoed.refused(enact.clone(), ErrorCode::ProposalNotOpen);
     assert_eq!(vetoed.state.proposals[&proposal_id(1)].name(), "vetoed");
     ledger.wait(1);
     ledger.execute(enact.clone()).unwrap();
     assert_eq!(charter_in_force(&ledger).policy.version, 2);
     assert!(charter_in_force(&ledger).policy.destinations.is_empty());
-    ledger.refused(enact, Rule::ProposalNotOpen);
-    ledger.refused(veto(OLA), Rule::ProposalNotOpen);
+    ledger.refused(enact, ErrorCode::ProposalNotOpen);
+    ledger.refused(veto(OLA), ErrorCode::ProposalNotOpen);
 }
 
 /// The delay is added to the time that people had.
@@ -536,7 +536,7 @@ fn an_approved_policy_does_not_expire_while_it_waits() {
     ledger.execute(Command::Propose { proposal, subject, maker, expires_at }).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     ledger.wait(60);
-    ledger.refused(Command::ExpireProposal { proposal }, Rule::ProposalExpiry);
+    ledger.refused(Command::ExpireProposal { proposal }, ErrorCode::ProposalExpiry);
     ledger.wait(DELAY_S - 60);
     ledger.execute(Command::EnactPolicy { proposal }).unwrap();
 }
@@ -550,7 +550,7 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     let policy = without_exchange(&ledger);
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let late = ledger.answer(proposal_id(2), ANN, Answer::Approve);
-    ledger.refused(late, Rule::PolicyInvalid);
+    ledger.refused(late, ErrorCode::PolicyInvalid);
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
@@ -574,12 +574,12 @@ fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
     let mut ledger = TestLedger::with_officers();
     let policy = without_exchange(&ledger);
     let tighten = |officer| Command::TightenPolicy { policy: policy.clone(), person: officer };
-    ledger.refused(tighten(ANN), Rule::RoleMissing);
+    ledger.refused(tighten(ANN), ErrorCode::RoleMissing);
     ledger.execute(tighten(OLA)).unwrap();
     assert_eq!(charter_in_force(&ledger).policy.version, 2);
     let mut looser = next_policy(&ledger);
     looser.destinations = founding_policy().destinations;
-    ledger.refused(Command::TightenPolicy { policy: looser, person: OLA }, Rule::PolicyTightens);
+    ledger.refused(Command::TightenPolicy { policy: looser, person: OLA }, ErrorCode::PolicyTightens);
 }
 
 fn founding_policy() -> Policy {
@@ -595,13 +595,13 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     let scope = Scope::default();
     policy.rules.push(PolicyRule { id, scope, demand: Approvals { require }.into() });
     let command = propose(&ledger, 1, Subject::PolicyChange(policy.clone()));
-    ledger.refused(command, Rule::GovernanceTooWeak);
+    ledger.refused(command, ErrorCode::GovernanceTooWeak);
     let mut strict = charter_with_officers().governance;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
     change(&mut ledger, 2, PeopleChange::ChangeGovernance(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
-    ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, Rule::PolicyDelay);
+    ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);
     ledger.approve(proposal_id(3), &[CAT]);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
 }
@@ -612,15 +612,15 @@ fn changes_without_a_quorum_are_refused() {
     let mut ledger = book_with_policy_delay();
     let proposal = proposal_id(1);
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
-    ledger.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
+    ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
     for person in [ANN, EVA] {
         let policy = without_exchange(&ledger);
-        ledger.refused(Command::TightenPolicy { policy, person }, Rule::RoleMissing);
+        ledger.refused(Command::TightenPolicy { policy, person }, ErrorCode::RoleMissing);
     }
     ledger.approve(proposal, &[ANN, BEN]);
     // It is too early.
-    ledger.refused(Command::EnactPolicy { proposal }, Rule::PolicyDelay);
-    ledger.refused(Command::VetoProposal { proposal, person: ANN }, Rule::RoleMissing);
+    ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
+    ledger.refused(Command::VetoProposal { proposal, person: ANN }, ErrorCode::RoleMissing);
     ledger.execute(Command::VetoProposal { proposal, person: OLA }).unwrap();
 }
 
@@ -631,19 +631,19 @@ fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     let expires_at = ledger.now.plus_seconds(86_400 * 365);
     let subject = Subject::PolicyChange(next_policy(&ledger));
     let longer = Command::Propose { proposal, subject: subject.clone(), maker: MAKER, expires_at };
-    ledger.refused(longer, Rule::ProposalExpiry);
+    ledger.refused(longer, ErrorCode::ProposalExpiry);
     let expires_at = ledger.in_an_hour();
     let strange =
         Command::Propose { proposal, subject: subject.clone(), maker: AUDITOR, expires_at };
-    ledger.refused(strange, Rule::RoleMissing);
+    ledger.refused(strange, ErrorCode::RoleMissing);
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.
     let text = ledger.statement(proposal_id(1), CAT, Answer::Approve);
     let others = Evidence::Signature { signature: sign(&key_of(DAN.0), &text) };
     let answer = answer_with(1, CAT, public(&key_of(CAT.0)), others, Answer::Approve);
-    ledger.refused(answer, Rule::ApprovalSignature);
+    ledger.refused(answer, ErrorCode::ApprovalSignature);
     let answer = answer_with(1, CAT, point(3), assertion(3, &text, ORIGIN), Answer::Approve);
-    ledger.refused(answer, Rule::ApprovalKeyUnknown);
+    ledger.refused(answer, ErrorCode::ApprovalKeyUnknown);
 }
 
 /// People approve exactly what they read.
@@ -666,7 +666,7 @@ fn a_payment_is_bound_to_its_statement() {
         let approver = ANN;
         let key = public(&key);
         let forged = Command::AnswerProposal { proposal, answer, approver, key, evidence };
-        ledger.refused(forged, Rule::ApprovalSignature);
+        ledger.refused(forged, ErrorCode::ApprovalSignature);
     }
     assert_eq!(
         ledger.state.transfers[&transfer(1)].request().unwrap().intent.amount,
@@ -677,8 +677,8 @@ fn a_payment_is_bound_to_its_statement() {
 #[test]
 fn an_edition_is_never_taken_back() {
     let ledger = TestLedger::with_officers();
-    refused(&ledger, PeopleChange::ChangeEdition { edition: 0 }, Rule::Edition);
-    refused(&ledger, PeopleChange::ChangeEdition { edition: 1 }, Rule::Edition);
+    refused(&ledger, PeopleChange::ChangeEdition { edition: 0 }, ErrorCode::Edition);
+    refused(&ledger, PeopleChange::ChangeEdition { edition: 1 }, ErrorCode::Edition);
 }
 
 /// So a release that doesn't know the edition can be installed again while people decide about it.
@@ -688,5 +688,5 @@ fn an_unknown_edition_can_be_proposed_but_not_begun() {
     let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
     ledger.execute(people(&ledger, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
-    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), Rule::Edition);
+    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::Edition);
 }

@@ -7,7 +7,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, FreezeId, Intent, KeyId, Network, ProposalId,
-    Rule, TransferId,
+    ErrorCode, TransferId,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
     key::CeremonyPlan,
@@ -130,7 +130,7 @@ fn a_client_has_at_most_10_000_accounts() {
         last += 1;
         ledger.write(open(last, CLIENT)).unwrap();
     }
-    ledger.refused(open(last + 1, CLIENT), Rule::CountLimit);
+    ledger.refused(open(last + 1, CLIENT), ErrorCode::CountLimit);
     ledger.write(open(last + 1, ClientId(id(10, 1)))).unwrap();
 }
 
@@ -140,7 +140,7 @@ fn at_most_10_000_payments_of_a_client_wait_for_approval() {
     let waiting = (1..=10_000).map(|n| (CLIENT, TransferId(id(8, n))));
     ledger.state.waiting_transfers.extend(waiting);
     let ask = request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange");
-    ledger.refused(ask.clone(), Rule::CountLimit);
+    ledger.refused(ask.clone(), ErrorCode::CountLimit);
     ledger.state.waiting_transfers.pop_last();
     ledger.write(ask).unwrap();
 }
@@ -152,7 +152,7 @@ fn a_person_has_at_most_10_open_proposals_for_a_policy() {
     for n in 1..=10 {
         ledger.execute(policy::propose(&ledger, proposal_id(n), |_| {})).unwrap();
     }
-    ledger.refused(policy::propose(&ledger, proposal_id(11), |_| {}), Rule::CountLimit);
+    ledger.refused(policy::propose(&ledger, proposal_id(11), |_| {}), ErrorCode::CountLimit);
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_person_has_at_most_1_000_open_proposals_about_other_things() {
     for n in 1..=1_000 {
         ledger.write(ask(&ledger, n)).unwrap();
     }
-    ledger.refused(ask(&ledger, 1_001), Rule::CountLimit);
+    ledger.refused(ask(&ledger, 1_001), ErrorCode::CountLimit);
     ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
     ledger
         .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: MAKER })

@@ -11,7 +11,7 @@ use crate::{
     policy::enact,
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, DepositId, Intent, ProposalId, Rule, Token,
+    AccountId, Amount, Asset, Command, DepositId, Intent, ProposalId, ErrorCode, Token,
     deposit::DepositSeen,
     policy::{Approvals, LimitPer, PolicyRule, Scope, Velocity, VelocityLimit},
     proposal::ProveReserves,
@@ -90,7 +90,7 @@ fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
     let mut ledger = admitting();
     let before = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
     for number in 0..1_000 {
-        ledger.refused(see(9, ape(number)), Rule::AccountState);
+        ledger.refused(see(9, ape(number)), ErrorCode::AccountState);
     }
     let after = (ledger.history.len(), serde_json::to_vec(&ledger.state).unwrap().len());
     assert_eq!(after, before, "neither the log nor a reader of it has grown");
@@ -104,7 +104,7 @@ fn nobody_has_an_account_in_a_whole_collection() {
     let account = AccountId::of(CLIENT, collection());
     let asset = collection();
     let open = Command::OpenAccount { account, client: CLIENT, asset, person: MAKER };
-    ledger.refused(open, Rule::TokenUnknown);
+    ledger.refused(open, ErrorCode::TokenUnknown);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1, None)).unwrap();
     assert_eq!((total(&ledger, ape(7)), total(&ledger, ape(8))), (0, 1));
-    ledger.refused(pay(&ledger, 2, ape(7)), Rule::AccountOverdraw);
+    ledger.refused(pay(&ledger, 2, ape(7)), ErrorCode::AccountOverdraw);
     ledger.execute(pay(&ledger, 3, ape(8))).unwrap();
     // The third on one day.
     ledger.execute(pay(&ledger, 4, ape(9))).unwrap();

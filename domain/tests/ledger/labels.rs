@@ -10,7 +10,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, Rule,
+    Command, ErrorCode,
     labels::Labelled,
     proposal::{Rename, Subject},
     statement::Answer,
@@ -47,7 +47,7 @@ fn one_person_labels_a_wallet_and_a_quorum_renames_it() {
         ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap().is_empty(),
         "a repetition is no news"
     );
-    ledger.refused(change_label(WALLET, "Cold storage"), Rule::LabelState);
+    ledger.refused(change_label(WALLET, "Cold storage"), ErrorCode::LabelState);
     assert_eq!(label_of(&renamed(), WALLET).unwrap(), "Payouts in Litecoin");
 }
 
@@ -64,9 +64,9 @@ fn one_person_renames_a_client() {
 fn no_two_wallets_in_use_have_the_same_label() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot")).unwrap();
-    ledger.refused(change_label(Labelled::Wallet(ETH_WALLET), "Hot"), Rule::LabelState);
+    ledger.refused(change_label(Labelled::Wallet(ETH_WALLET), "Hot"), ErrorCode::LabelState);
     let same = propose(&ledger, 1, rename(Labelled::Wallet(ETH_WALLET), "Hot"));
-    ledger.refused(same, Rule::LabelState);
+    ledger.refused(same, ErrorCode::LabelState);
     ledger.execute(change_label(Labelled::Account(LTC_ACCOUNT), "Hot")).unwrap();
 }
 
@@ -78,10 +78,10 @@ fn a_signer_has_the_label_that_its_founders_signed() {
     let signer = Labelled::Signer(first.id);
     let mut ledger = TestLedger::new(charter.clone());
     assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
-    ledger.refused(change_label(signer, "Geneva"), Rule::LabelState);
+    ledger.refused(change_label(signer, "Geneva"), ErrorCode::LabelState);
     charter.signers[1].label = Some(label("Zurich 1"));
     let twice = Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]));
-    TestLedger::empty().refused(twice, Rule::CharterInvalid);
+    TestLedger::empty().refused(twice, ErrorCode::CharterInvalid);
 }
 
 #[test]

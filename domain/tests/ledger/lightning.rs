@@ -21,7 +21,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DifferenceId,
-    Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Rule, Spends, WalletId,
+    Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, ErrorCode, Spends, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
@@ -343,14 +343,14 @@ fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
     let mut ledger = book_with_empty_node();
     for (account, amount) in [(HOUSE, CEILING + 1), (PAYER, 1_000)] {
         let refill = ask(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
-        ledger.refused(refill, Rule::OwnNode);
+        ledger.refused(refill, ErrorCode::OwnNode);
     }
     ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, CEILING))).unwrap();
     let mut ledger = refilled();
     let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
-    ledger.refused(too_much, Rule::OwnNode);
+    ledger.refused(too_much, ErrorCode::OwnNode);
     ledger.execute(rest).unwrap();
 }
 
@@ -360,7 +360,7 @@ fn the_institution_cannot_take_out_what_covers_its_node() {
     let mut ledger = refilled();
     // With the highest fee, one more than what it has besides the node's 400 000.
     let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_601));
-    ledger.refused(too_much, Rule::OwnNode);
+    ledger.refused(too_much, ErrorCode::OwnNode);
     ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
     ledger.execute(ask(&ledger, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
 }
@@ -370,7 +370,7 @@ fn the_institution_cannot_book_away_what_covers_its_node() {
     let mut ledger = refilled();
     bookings::allow(&mut ledger, "board");
     let too_much = bookings::between("interest", HOUSE, PAYER, 599_601);
-    bookings::refused(&mut ledger, &too_much, Rule::OwnNode);
+    bookings::refused(&mut ledger, &too_much, ErrorCode::OwnNode);
     bookings::carry_out(&mut ledger, &bookings::between("interest", HOUSE, PAYER, 599_600));
 }
 
@@ -382,7 +382,7 @@ fn two_payments_at_once_count_together() {
         let mut ledger = ledger.clone();
         ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
         let second = ask(&ledger, 3, pays(3, HOUSE, VAULT, to, amount));
-        ledger.refused(second, Rule::OwnNode);
+        ledger.refused(second, ErrorCode::OwnNode);
     }
     ledger.execute(ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
     ledger.execute(ask(&ledger, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
@@ -394,7 +394,7 @@ fn a_refill_counts_from_its_request_until_the_node_has_it() {
     let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
-    ledger.refused(too_much, Rule::OwnNode);
+    ledger.refused(too_much, ErrorCode::OwnNode);
     ledger.execute(rest).unwrap();
 }
 
@@ -411,7 +411,7 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
     for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
         let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
-        ledger.refused(too_much, Rule::OwnNode);
+        ledger.refused(too_much, ErrorCode::OwnNode);
     }
 }
 
@@ -426,9 +426,9 @@ fn the_nodes_own_address_belongs_to_the_institution() {
         let derived = AddressDerived { address, path, account };
         Command::DeriveAddress { wallet: NODE, derived }
     };
-    ledger.refused(first(HOUSE), Rule::OwnNode);
+    ledger.refused(first(HOUSE), ErrorCode::OwnNode);
     rule_the_node(&mut ledger);
-    ledger.refused(first(PAYER), Rule::OwnNode);
+    ledger.refused(first(PAYER), ErrorCode::OwnNode);
     ledger.execute(first(HOUSE)).unwrap();
 }
 
@@ -440,7 +440,7 @@ fn a_node_is_emptied_by_returning_its_money() {
     let rotation =
         Rotation { wallet: NODE, successor: VAULT, fees_from: HOUSE, fee_cap, fee_total };
     let rotate = propose(&ledger, 1, Subject::Rotate(rotation));
-    ledger.refused(rotate, Rule::RotationInvalid);
+    ledger.refused(rotate, ErrorCode::RotationInvalid);
 }
 
 /// A gate can report many at once, before the first is credited.
@@ -449,7 +449,7 @@ fn deposits_count_towards_the_ceiling_before_they_are_credited() {
     let mut ledger = refilled();
     arrive(&mut ledger, 4, PAYER_IN_NODE, 60_000).unwrap();
     let refusal = arrive(&mut ledger, 5, PAYER_IN_NODE, 40_001).unwrap_err();
-    assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
+    assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
@@ -458,7 +458,7 @@ fn deposits_count_towards_the_ceiling_before_they_are_credited() {
 fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     let mut ledger = refilled();
     let refusal = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
+    assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
 
@@ -483,7 +483,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, CEILING + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(again.rule, Rule::DifferenceState, "it was credited: {again}");
+    assert_eq!(again.rule, ErrorCode::DifferenceState, "it was credited: {again}");
 }
 
 /// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.
@@ -494,7 +494,7 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     for amount in [100_000_000_000, 100_001] {
         let refusal = arrive(&mut ledger, 4, PAYER_IN_NODE, amount).unwrap_err();
-        assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
+        assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
     }
     receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
@@ -508,7 +508,7 @@ fn a_spent_deposit_cannot_be_reverted_to_make_room() {
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.clone().execute(Command::ReorganiseDeposit { deposit }).unwrap();
     ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
-    ledger.refused(Command::ReorganiseDeposit { deposit }, Rule::OwnNode);
+    ledger.refused(Command::ReorganiseDeposit { deposit }, ErrorCode::OwnNode);
 }
 
 #[test]
@@ -518,7 +518,7 @@ fn a_reverted_withdrawal_stays_within_the_max_balance() {
     ledger.clone().execute(undo.clone()).unwrap();
     let room = CEILING - node_has(&ledger);
     receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
-    ledger.refused(undo, Rule::OwnNode);
+    ledger.refused(undo, ErrorCode::OwnNode);
 }
 
 #[test]
@@ -538,13 +538,13 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         },
         MoveRequested { internal: Move { to: VAULT, ..right.internal.clone() }, ..right.clone() },
     ] {
-        ledger.refused(Command::RequestMove(wrong), Rule::OwnNode);
+        ledger.refused(Command::RequestMove(wrong), ErrorCode::OwnNode);
     }
     // Otherwise whoever controls the server could pay the peer's invoices.
     let intent = Intent { request: invoiced(&ledger, 2, 3_600).request, ..right.intent.clone() };
     ledger.refused(
         Command::RequestMove(MoveRequested { intent, ..right.clone() }),
-        Rule::PaymentRequest,
+        ErrorCode::PaymentRequest,
     );
     ledger.execute(Command::RequestMove(right)).unwrap();
     authorise(&mut ledger, 2);
@@ -553,7 +553,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         let upkeep = policy.upkeep.get_mut(&LIGHTNING).unwrap();
         upkeep.node.as_mut().unwrap().peers.clear();
     });
-    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::OwnNode, "dropped since");
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::OwnNode, "dropped since");
 }
 
 #[test]
@@ -568,7 +568,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
     // Both were authorised to cost 500.
     ledger.execute(Command::RequestMove(channel(4, PEER, 1_000))).unwrap();
     let above = channel(5, PEER, 1_000);
-    ledger.refused(Command::RequestMove(above), Rule::Budget);
+    ledger.refused(Command::RequestMove(above), ErrorCode::Budget);
     ledger.wait(86_400);
     ledger.execute(Command::RequestMove(channel(5, PEER, 1_000))).unwrap();
 }
@@ -580,7 +580,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     let refusal = |ledger: &TestLedger, n| {
         let again = ask(ledger, n, invoiced(ledger, n, 3_600));
         let refusal = ledger.clone().execute(again).unwrap_err();
-        assert_eq!(refusal.rule, Rule::PaymentRequest, "{refusal}");
+        assert_eq!(refusal.rule, ErrorCode::PaymentRequest, "{refusal}");
         refusal.reason
     };
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
@@ -606,7 +606,7 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
     forget(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(2)));
     let again = ask(&ledger, 3, Intent { transfer: transfer(3), ..first });
-    ledger.refused(again, Rule::PaymentRequest);
+    ledger.refused(again, ErrorCode::PaymentRequest);
 }
 
 /// `chains` checks that its last order is over.
@@ -630,7 +630,7 @@ fn an_invoice_that_expires_too_soon_for_approval_is_refused() {
     let mut ledger = refilled();
     for valid_s in [0, 59] {
         let late = ask(&ledger, 2, invoiced(&ledger, 2, valid_s));
-        ledger.refused(late, Rule::PaymentRequest);
+        ledger.refused(late, ErrorCode::PaymentRequest);
     }
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 60))).unwrap();
 }
@@ -639,10 +639,10 @@ fn an_invoice_that_expires_too_soon_for_approval_is_refused() {
 fn everybody_can_be_paid_by_an_invoice_and_in_no_other_way() {
     let mut ledger = refilled();
     let on_chain = ask(&ledger, 2, pays(2, PAYER, NODE, EXCHANGE, 1_000));
-    ledger.refused(on_chain, Rule::DestinationAllowlist);
+    ledger.refused(on_chain, ErrorCode::DestinationAllowlist);
     // The order would open a channel.
     let node = ask(&ledger, 2, pays(2, PAYER, NODE, "02payee", 1_000));
-    ledger.refused(node, Rule::PaymentRequest);
+    ledger.refused(node, ErrorCode::PaymentRequest);
 }
 
 /// A golden file beside those of `golden.rs`, which have one event of each type.
@@ -673,6 +673,6 @@ fn an_invoices_payment_hash_is_hexadecimal() {
     for id in [txid(7).as_str().replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
         let mut intent = invoiced(&ledger, 2, 3_600);
         intent.request.as_mut().unwrap().id = id;
-        ledger.refused(ask(&ledger, 2, intent), Rule::PaymentRequest);
+        ledger.refused(ask(&ledger, 2, intent), ErrorCode::PaymentRequest);
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    ClearanceStatus, Command, DepositId, Digest, Rule, Timestamp,
+    ClearanceStatus, Command, DepositId, Digest, ErrorCode, Timestamp,
     charter::Signed,
     clearance::{About, Check, Party},
     clearance_status,
@@ -82,14 +82,14 @@ pub(crate) fn shrunken() -> TestLedger {
     ledger.wait(1);
     let read = ListRead { entries: 94, ..read(&ledger, &[]) };
     let fewer = signed(ListRead { removed: [address(DESTINATION)].into(), ..read });
-    ledger.refused(fewer.clone(), Rule::ListInvalid);
+    ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     same_text(
         "approve-accept-list.v1.txt",
         &ledger.statement(proposal_id(1), BEN, Answer::Approve),
     );
-    ledger.refused(fewer.clone(), Rule::ListInvalid);
+    ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(fewer).unwrap();
     ledger
@@ -109,7 +109,7 @@ fn two_officers_can_accept_an_older_file() {
     let published = "2100-01-01T00:00:00.000000Z".parse().unwrap();
     ledger.execute(signed(ListRead { published, ..read(&ledger, &[]) })).unwrap();
     ledger.wait(1);
-    ledger.refused(signed(read(&ledger, &[])), Rule::ListInvalid);
+    ledger.refused(signed(read(&ledger, &[])), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -124,7 +124,7 @@ fn no_entry_about_a_list_can_be_left_out() {
     read_list(&mut shown, &[SENDER]);
     shown.wait(1);
     let next = signed(read(&shown, &[DESTINATION]));
-    ledger.refused(next.clone(), Rule::ListInvalid);
+    ledger.refused(next.clone(), ErrorCode::ListInvalid);
     shown.execute(next).unwrap();
 }
 
@@ -141,7 +141,7 @@ fn the_compliance_server_signs_a_whole_text_about_a_list() {
 fn nobody_can_ask_to_pay_a_listed_address() {
     let mut ledger = book_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
-    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), Rule::DestinationListed);
+    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::DestinationListed);
 }
 
 /// Nobody reads it any more, so it would name its addresses for ever.
@@ -154,7 +154,7 @@ fn a_list_that_the_policy_needs_no_more_forbids_nothing() {
     policy.compliance.as_mut().unwrap().lists.need.clear();
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), Rule::DestinationListed);
+    ledger.refused(ledger.request(1, LTC_WALLET, 1_000), ErrorCode::DestinationListed);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
@@ -166,9 +166,9 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
     let refuse = Command::RefuseTransfer { transfer: transfer(2) };
-    ledger.refused(refuse.clone(), Rule::TransferState);
+    ledger.refused(refuse.clone(), ErrorCode::TransferState);
     read_list(&mut ledger, &[DESTINATION]);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::DestinationListed);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::DestinationListed);
     let held =
         |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
     assert_eq!(held(&ledger), 2);
@@ -183,7 +183,7 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     ledger.wait(FRESH_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(FRESH_S / 2 + 1);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
     read_list(&mut ledger, &[]);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
 }
@@ -196,7 +196,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     let named = signed(read(&ledger, &[SENDER]));
     let first = ledger.execute(named.clone()).unwrap();
     assert_eq!((first.len(), ledger.execute(named)), (1, Ok(Vec::new())), "it is repeated");
-    ledger.refused(before, Rule::ListInvalid);
+    ledger.refused(before, ErrorCode::ListInvalid);
     ledger.wait(60);
     let right = read(&ledger, &[]);
     let at = |at: Timestamp| Signed { at, ..right.signed.clone() };
@@ -213,11 +213,11 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
         ),
     ] {
         let refusal = ledger.execute(signed(wrong)).expect_err(reason);
-        assert_eq!(refusal.rule, Rule::ListInvalid, "{reason}");
+        assert_eq!(refusal.rule, ErrorCode::ListInvalid, "{reason}");
     }
-    ledger.refused(Command::ReadList(right.clone()), Rule::ClearanceInvalid);
+    ledger.refused(Command::ReadList(right.clone()), ErrorCode::ClearanceInvalid);
     let machine = Signed { machine: COM, ..right.signed.clone() };
-    ledger.refused(Command::ReadList(ListRead { signed: machine, ..right }), Rule::RoleMissing);
+    ledger.refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
 }
 
 /// An entry has limited space.
@@ -268,7 +268,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&ledger, deposit), None);
     let lists = ask_officers(&ledger, 1, About::Deposit(deposit), Check::Lists);
-    ledger.refused(lists, Rule::ClearanceInvalid);
+    ledger.refused(lists, ErrorCode::ClearanceInvalid);
     ledger.wait(2 * FRESH_S);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Service));
     read_list(&mut ledger, &[]);
@@ -319,7 +319,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
-    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), Rule::ClearanceInvalid);
+    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ClearanceInvalid);
 }
 
 /// Officers need the answers to decide about it.

@@ -21,7 +21,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, Intent,
-    LogId, Network, PersonId, Recorded, Rule, Timestamp, Token,
+    LogId, Network, PersonId, Recorded, ErrorCode, Timestamp, Token,
     charter::{Governance, Machine, PeopleChange, Role, Signed},
     check_deposit_observed,
     clearance::{About, Answered, Check, Verdict},
@@ -188,7 +188,7 @@ impl Waiting {
     fn still_waits(&mut self) {
         match self.ledger.execute(self.step.clone()) {
             Ok(events) => assert_eq!(events, []),
-            Err(refusal) => assert_eq!(refusal.rule, Rule::ObserversMissing, "{refusal}"),
+            Err(refusal) => assert_eq!(refusal.rule, ErrorCode::ObserversMissing, "{refusal}"),
         }
     }
 
@@ -230,7 +230,7 @@ fn check_removed_observer(mut waiting: Waiting) {
     change(&mut waiting.ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: FIRST });
     waiting.agree(&[SECOND]);
     let too_late = observation(&waiting.ledger, FIRST, &[waiting.fact]);
-    waiting.ledger.refused(Command::Observe(too_late), Rule::RoleMissing);
+    waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
     waiting.still_waits();
     waiting.agree(&[THIRD]);
     waiting.goes_on();
@@ -402,7 +402,7 @@ fn must_agree_before_the_next_attempt_on_tron() {
     let mut retried = check_must_agree(Waiting { ledger, fact: unpaid(1), step });
     assert_eq!(retried.authorised(1, 2), Ok(()));
     // The observers have said nothing about the second attempt.
-    retried.refused(retried.attempt(1, 3), Rule::ObserversMissing);
+    retried.refused(retried.attempt(1, 3), ErrorCode::ObserversMissing);
 }
 
 /// Compliance officers can't stand in here, because outsiders rely on the proof.
@@ -410,7 +410,7 @@ fn must_agree_before_the_next_attempt_on_tron() {
 fn must_agree_before_a_wallet_counts_as_reserves() {
     let mut waiting = waiting_reserve();
     check_removed_observer(waiting.clone());
-    waiting.ledger.refused(ask_to_confirm(&waiting.ledger, waiting.fact), Rule::ObservationInvalid);
+    waiting.ledger.refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::ObservationInvalid);
     let ledger = check_two_observers(waiting);
     let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());
@@ -446,7 +446,7 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
     ] {
         let mut forged_book = ledger.clone();
         assert_eq!(ChainFact::Deposit(see(&mut forged_book, forged)), fact);
-        forged_book.refused(command.clone(), Rule::ObservationInvalid);
+        forged_book.refused(command.clone(), ErrorCode::ObservationInvalid);
     }
     assert_eq!(shown.execute(command).unwrap().len(), 1);
 }
@@ -456,7 +456,7 @@ fn a_signature_fits_no_other_surplus_with_the_same_id() {
     let ledger = observed_book();
     let shown = waiting_difference(ledger.clone(), 5_000);
     let command = Command::Observe(observation(&shown.ledger, FIRST, &[shown.fact]));
-    waiting_difference(ledger, 5_001).ledger.refused(command, Rule::ObservationInvalid);
+    waiting_difference(ledger, 5_001).ledger.refused(command, ErrorCode::ObservationInvalid);
 }
 
 /// A hostile server hides a deposit from the observer, to whom its money then looks like a surplus.
@@ -465,9 +465,9 @@ fn a_signature_fits_no_surplus_that_a_deposit_explains() {
     let Waiting { mut ledger, fact, .. } = waiting_difference(observed_book(), 5_000);
     let command = Command::Observe(observation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
-    ledger.refused(command.clone(), Rule::ObservationInvalid);
+    ledger.refused(command.clone(), ErrorCode::ObservationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
-    ledger.refused(command, Rule::ObservationInvalid);
+    ledger.refused(command, ErrorCode::ObservationInvalid);
 }
 
 /// The proof still counts the deposit, but observers compare the chain with today's log.
@@ -477,7 +477,7 @@ fn a_signature_fits_no_reserves_with_an_undone_deposit() {
     let command = Command::Observe(observation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
     waiting.ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    waiting.ledger.refused(command, Rule::ObservationInvalid);
+    waiting.ledger.refused(command, ErrorCode::ObservationInvalid);
     waiting.still_waits();
 }
 
@@ -486,7 +486,7 @@ fn a_signature_fits_no_other_log() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));
     let elsewhere = sign_facts(&ledger, other_log, unsigned(FIRST, ledger.now), &[fact]);
-    ledger.refused(Command::Observe(elsewhere), Rule::ObservationInvalid);
+    ledger.refused(Command::Observe(elsewhere), ErrorCode::ObservationInvalid);
 }
 
 #[test]
@@ -497,12 +497,12 @@ fn a_signature_fits_no_policy_with_other_confirmations() {
     enact(&mut final_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.confirmations.insert(ETH.network(), 3);
     });
-    final_later.refused(command.clone(), Rule::ObservationInvalid);
+    final_later.refused(command.clone(), ErrorCode::ObservationInvalid);
     let mut settled_later = ledger;
     enact(&mut settled_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.settled_after.insert(ETH.network(), 12_345);
     });
-    settled_later.refused(command, Rule::ObservationInvalid);
+    settled_later.refused(command, ErrorCode::ObservationInvalid);
 }
 
 #[test]
@@ -515,7 +515,7 @@ fn a_signature_fits_no_later_attempt() {
     waiting.still_waits();
     let renumbered = Observation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
-        waiting.ledger.refused(Command::Observe(stale), Rule::ObservationInvalid);
+        waiting.ledger.refused(Command::Observe(stale), ErrorCode::ObservationInvalid);
     }
 }
 
@@ -530,7 +530,7 @@ fn an_altered_or_postdated_observation_is_refused() {
         Observation { facts: [fact, other_fact].into(), ..honest },
         sign_facts(&ledger, LOG, unsigned(FIRST, ledger.in_an_hour()), &[fact]),
     ] {
-        ledger.refused(Command::Observe(altered), Rule::ObservationInvalid);
+        ledger.refused(Command::Observe(altered), ErrorCode::ObservationInvalid);
     }
 }
 
@@ -555,7 +555,7 @@ fn a_reorganisation_forgets_who_agreed() {
     assert_eq!(agreed_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
     assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "checking");
-    waiting.ledger.refused(Command::Observe(earlier), Rule::ObservationInvalid);
+    waiting.ledger.refused(Command::Observe(earlier), ErrorCode::ObservationInvalid);
     check_two_observers(waiting);
 }
 
@@ -567,10 +567,10 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
     let see_again = Command::SeeDeposit { deposit, seen };
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let mut waiting = waiting_difference(ledger, 600_000);
-    waiting.ledger.refused(see_again.clone(), Rule::DifferenceState);
+    waiting.ledger.refused(see_again.clone(), ErrorCode::DifferenceState);
     waiting.agree(&[FIRST, SECOND]);
     waiting.goes_on();
-    waiting.ledger.refused(see_again, Rule::DifferenceState);
+    waiting.ledger.refused(see_again, ErrorCode::DifferenceState);
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
 }
 
@@ -614,7 +614,7 @@ fn a_wallet_outside_the_scope_needs_no_observers() {
     let scope = Scope { networks: [LTC.network()].into(), ..Scope::default() };
     let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
     let deposit = see(&mut ledger, ether_deposit());
-    ledger.refused(ask_to_confirm(&ledger, ChainFact::Deposit(deposit)), Rule::ObservationInvalid);
+    ledger.refused(ask_to_confirm(&ledger, ChainFact::Deposit(deposit)), ErrorCode::ObservationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     waiting_failure(ledger).goes_on();
 }
@@ -770,7 +770,7 @@ fn a_policy_demands_no_more_observers_than_are_enrolled() {
     };
     let too_many = demand(4);
     let everybody = demand(3);
-    ledger.refused(too_many, Rule::QuorumUnmeetable);
+    ledger.refused(too_many, ErrorCode::QuorumUnmeetable);
     ledger.execute(everybody).unwrap();
 }
 
@@ -786,11 +786,11 @@ fn the_first_policy_can_require_an_observer_in_advance() {
     let more = policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.rules.push(observer_rule("by-more", 2));
     });
-    ledger.refused(more, Rule::QuorumUnmeetable);
+    ledger.refused(more, ErrorCode::QuorumUnmeetable);
     change(&mut ledger, 0xd1, PeopleChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
     assert_eq!(to_enroll(&ledger), 0);
     let removal = PeopleChange::RemoveMachine { machine: FIRST };
-    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
+    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
@@ -798,7 +798,7 @@ fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut ledger = observed_book();
     change(&mut ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: THIRD });
     let removal = PeopleChange::RemoveMachine { machine: SECOND };
-    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
+    ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
@@ -807,12 +807,12 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
     let roles = [Role::Observer].into();
     let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
-        (PeopleChange::Enrol(person(FIRST, &[Role::Observer], &[])), Rule::CharterInvalid),
+        (PeopleChange::Enrol(person(FIRST, &[Role::Observer], &[])), ErrorCode::CharterInvalid),
         (
             PeopleChange::ChangeRights { person: AUDITOR, roles, groups: BTreeSet::new() },
-            Rule::CharterInvalid,
+            ErrorCode::CharterInvalid,
         ),
-        (PeopleChange::EnrolMachine(initiator), Rule::RoleSeparation),
+        (PeopleChange::EnrolMachine(initiator), ErrorCode::RoleSeparation),
     ] {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
     }
@@ -829,10 +829,10 @@ fn compliance_cannot_answer_the_check_of_observers() {
     let check = Check::Observers(2);
     let usual = signed_by_server(&ledger, ledger.now, about.clone(), Verdict::Clear);
     let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
-    ledger.refused(Command::AnswerCheck(answered), Rule::ClearanceInvalid);
-    ledger.refused(ask_officers(&ledger, OFFICERS_PROPOSAL, about, check), Rule::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(answered), ErrorCode::ClearanceInvalid);
+    ledger.refused(ask_officers(&ledger, OFFICERS_PROPOSAL, about, check), ErrorCode::ClearanceInvalid);
     let by_server = observation(&ledger, SERVER, &[ChainFact::Deposit(deposit)]);
-    ledger.refused(Command::Observe(by_server), Rule::RoleMissing);
+    ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }
 
 /// A hostile server changes the deposit between two approvals.
@@ -847,7 +847,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
     let text = ledger.statement(proposal, BEN, Answer::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
-    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), Rule::ObservationInvalid);
+    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::ObservationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
@@ -862,7 +862,7 @@ fn the_maker_of_a_payment_cannot_confirm_that_it_is_unpaid() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.execute(ask_to_confirm(&ledger, unpaid(1))).unwrap();
     let by_maker = ledger.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
-    ledger.refused(by_maker, Rule::ApproverNotInGroup);
+    ledger.refused(by_maker, ErrorCode::ApproverNotInGroup);
 }
 
 /// Returns a log in which a fact of each kind waits for observers, and these facts.

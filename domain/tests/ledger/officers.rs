@@ -2,7 +2,7 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Event, FreezeId, KeyId, ProposalId, Rule, decide,
+    Command, Event, FreezeId, KeyId, ProposalId, ErrorCode, decide,
     freeze::{self, FreezeEvent, FreezeScope},
     key::Halted,
     proposal::{ReleaseKey, Subject, Unfreeze},
@@ -42,10 +42,10 @@ fn a_freeze_stops_requests_and_attempts_and_signers() {
     ledger.start_signing(2, LTC_WALLET, 1_000);
     ledger.authorised(2, 1).unwrap();
     ledger.execute(freeze(1, FreezeScope::Everything)).unwrap();
-    ledger.refused(ledger.request(3, LTC_WALLET, 1_000), Rule::Frozen);
-    ledger.refused(ledger.attempt(1, 1), Rule::Frozen);
+    ledger.refused(ledger.request(3, LTC_WALLET, 1_000), ErrorCode::Frozen);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::Frozen);
     // One entry later, signers refuse what was authorised before.
-    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::Frozen);
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::Frozen);
 }
 
 #[test]
@@ -78,12 +78,12 @@ fn only_an_officer_freezes_and_only_what_exists() {
         let reason = "reason".to_owned();
         let scope = FreezeScope::Everything;
         let set = freeze::Set { freeze: freeze_id(1), scope, person, reason };
-        ledger.refused(Command::Freeze(set), Rule::RoleMissing);
+        ledger.refused(Command::Freeze(set), ErrorCode::RoleMissing);
     }
     let nobody = FreezeScope::Client(strongroom_domain::ClientId(Uuid::from_u128(0x99)));
-    ledger.refused(freeze(1, nobody), Rule::AccountState);
+    ledger.refused(freeze(1, nobody), ErrorCode::AccountState);
     let nothing = FreezeScope::Wallet(strongroom_domain::WalletId(Uuid::from_u128(0x99)));
-    ledger.refused(freeze(1, nothing), Rule::WalletState);
+    ledger.refused(freeze(1, nothing), ErrorCode::WalletState);
 }
 
 /// There can be a million, and a freeze must take effect at once.
@@ -103,7 +103,7 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
     let (proposal, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
     ledger.execute(ask).unwrap();
     ledger.approve(proposal, &[ANN]);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::Frozen);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::Frozen);
     ledger.approve(proposal, &[BEN]);
     ledger.authorised(1, 1).unwrap();
     let mut events = ledger.history.iter().flat_map(|recorded| &recorded.events);
@@ -156,7 +156,7 @@ fn a_proposal_lifts_a_bounded_number_of_freezes() {
     for count in [0, Unfreeze::MAX_FREEZES + 1] {
         let freezes = (0..).map(|n| FreezeId(Uuid::from_u128(n))).take(count).collect();
         let (_, ask) = ask(&ledger, 1, Unfreeze { freezes }.into());
-        ledger.refused(ask, Rule::CountLimit);
+        ledger.refused(ask, ErrorCode::CountLimit);
     }
 }
 
@@ -164,7 +164,7 @@ fn a_proposal_lifts_a_bounded_number_of_freezes() {
 fn only_an_existing_freeze_can_be_lifted() {
     let mut ledger = TestLedger::with_officers();
     let (_, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
-    ledger.refused(ask, Rule::FreezeState);
+    ledger.refused(ask, ErrorCode::FreezeState);
 }
 
 #[test]
@@ -179,8 +179,8 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
         assert_eq!(ledger.state.transfers[&transfer(n)].name(), "stopped");
         assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "voided");
     }
-    ledger.refused(stop(3), Rule::TransferState);
-    ledger.refused(stop(1), Rule::TransferState);
+    ledger.refused(stop(3), ErrorCode::TransferState);
+    ledger.refused(stop(1), ErrorCode::TransferState);
     let held = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
     assert_eq!(held, 1, "what was stopped holds nothing");
 }
@@ -191,7 +191,7 @@ fn only_an_officer_stops_a_transfer() {
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let stopped = Stopped { person: MAKER, reason: "mine".to_owned() };
     let command = Command::StopTransfer { transfer: transfer(1), stopped };
-    ledger.refused(command, Rule::RoleMissing);
+    ledger.refused(command, ErrorCode::RoleMissing);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn an_officer_halts_a_key_and_a_quorum_releases_it() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(halt(FROST_KEY)).unwrap();
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerKey);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
     let (proposal, ask) = ask(&ledger, 1, ReleaseKey { key: FROST_KEY }.into());
     ledger.execute(ask).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
@@ -209,6 +209,6 @@ fn an_officer_halts_a_key_and_a_quorum_releases_it() {
             key: FROST_KEY,
             halted: Halted { person: ANN, reason: "no officer".to_owned() },
         },
-        Rule::RoleMissing,
+        ErrorCode::RoleMissing,
     );
 }

@@ -10,7 +10,7 @@ use crate::{
     policy,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Command, Date, Event, Intent, PersonId, ProposalId, Rule,
+    Address, AddressPath, Amount, Asset, Command, Date, Event, Intent, PersonId, ProposalId, ErrorCode,
     TransferId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Answer,
@@ -113,11 +113,11 @@ fn a_reference_is_used_once() {
     let payout = order(&ledger);
     assert_eq!(outcome(&mut ledger, 1, payout.clone()), "awaiting-approval");
     let other_amount = Intent { amount: Amount::new(2_000), ..payout.clone() };
-    ledger.refused(request(&ledger, 2, other_amount), Rule::IdTaken);
+    ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
         .unwrap();
-    ledger.refused(request(&ledger, 2, payout), Rule::IdTaken);
+    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn a_request_that_the_policy_refuses_uses_up_its_reference() {
     let payout = order(&ledger);
     let to_stranger = Intent { destination: address("rltc1qstranger"), ..payout.clone() };
     assert_eq!(outcome(&mut ledger, 1, to_stranger), "refused");
-    ledger.refused(request(&ledger, 2, payout), Rule::IdTaken);
+    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn a_request_that_is_not_recorded_keeps_its_reference() {
     let mut ledger = TestLedger::funded();
     let payout = order(&ledger);
     let uncovered = Intent { amount: Amount::new(1_800_000), ..payout.clone() };
-    ledger.refused(request(&ledger, 1, uncovered), Rule::AccountOverdraw);
+    ledger.refused(request(&ledger, 1, uncovered), ErrorCode::AccountOverdraw);
     assert_eq!(outcome(&mut ledger, 1, payout), "awaiting-approval");
 }
 
@@ -148,7 +148,7 @@ fn a_forgotten_order_cannot_be_requested_again() {
         .unwrap();
     forget(&mut ledger);
     assert!(ledger.state.transfers.is_empty());
-    ledger.refused(request(&ledger, 2, payout), Rule::IdDate);
+    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdDate);
     let of_today = order(&ledger);
     assert_eq!(outcome(&mut ledger, 2, of_today), "awaiting-approval");
 }
@@ -159,7 +159,7 @@ fn an_order_cannot_have_another_id() {
     let payout = order(&ledger);
     let a_millisecond_later = TransferId(Uuid::from_u128(payout.transfer.0.as_u128() + (1 << 80)));
     for transfer in [transfer(1), a_millisecond_later] {
-        ledger.refused(request(&ledger, 1, Intent { transfer, ..payout.clone() }), Rule::Reference);
+        ledger.refused(request(&ledger, 1, Intent { transfer, ..payout.clone() }), ErrorCode::Reference);
     }
 }
 
@@ -173,7 +173,7 @@ fn no_other_payment_can_have_the_id_of_an_order() {
         Intent { reference: Some(label("payout-2")), ..payout.clone() },
         Intent { transfer: payout.transfer, reference: payout.reference.clone(), ..other_account },
     ] {
-        ledger.refused(request(&ledger, 1, other), Rule::Reference);
+        ledger.refused(request(&ledger, 1, other), ErrorCode::Reference);
     }
 }
 
@@ -188,7 +188,7 @@ fn another_account_or_day_can_have_the_same_reference() {
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {
         assert_eq!(outcome(&mut ledger, n, ordered_in(days, wallet)), "awaiting-approval");
     }
-    ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), Rule::IdDate);
+    ledger.refused(request(&ledger, 4, ordered_in(2, LTC_WALLET)), ErrorCode::IdDate);
 }
 
 #[test]
@@ -199,10 +199,10 @@ fn a_move_between_our_wallets_has_no_reference() {
     let internal =
         Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
     let requested = MoveRequested { intent: intent.clone(), internal };
-    ledger.refused(Command::RequestMove(requested), Rule::Reference);
+    ledger.refused(Command::RequestMove(requested), ErrorCode::Reference);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
-    ledger.refused(Command::RequestRefill { intent, to, proposal, expires_at }, Rule::Reference);
+    ledger.refused(Command::RequestRefill { intent, to, proposal, expires_at }, ErrorCode::Reference);
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
                 limit(policy, "a-day", LTC, per);
             }
         });
-        ledger.refused(proposal, Rule::PolicyInvalid);
+        ledger.refused(proposal, ErrorCode::PolicyInvalid);
     }
 }
 
@@ -265,7 +265,7 @@ fn call_off(person: PersonId) -> Command {
 fn only_its_maker_calls_off_an_approved_payment() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(call_off(ANN), Rule::NotTheMaker);
+    ledger.refused(call_off(ANN), ErrorCode::NotTheMaker);
     let events = ledger.execute(call_off(MAKER)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
     assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
@@ -276,5 +276,5 @@ fn only_its_maker_calls_off_an_approved_payment() {
 fn a_payment_with_an_attempt_cannot_be_called_off() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.refused(call_off(MAKER), Rule::TransferState);
+    ledger.refused(call_off(MAKER), ErrorCode::TransferState);
 }

@@ -4,7 +4,7 @@
 
 use crate::{genesis::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Rule, Timestamp,
+    Amount, ErrorCode, Timestamp,
     policy::{Day, Delay, Demand, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
     usage::{Late, Requested, Sight},
 };
@@ -21,7 +21,7 @@ fn book_with_rule(rule: PolicyRule) -> TestLedger {
 
 /// Returns the rule by which a signer refuses transfer `n`, besides the other requests in `late`.
 /// `arrived_at` is `None` if this request wasn't late.
-fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &Late) -> Option<Rule> {
+fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &Late) -> Option<ErrorCode> {
     ledger
         .audited
         .demand_by_own_clock(transfer(n), arrived_at, late)
@@ -72,11 +72,11 @@ fn requests_that_arrive_together_count_in_one_window() {
         note(&mut late, &ledger, n, now);
     }
     assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "it was the first");
-    assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(Rule::SignerClock));
+    assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(ErrorCode::SignerClock));
     // The same if only the one before arrived late.
     let mut only_first = Late::default();
     note(&mut only_first, &ledger, 1, now);
-    assert_eq!(refusal(&ledger, 2, None, &only_first), Some(Rule::SignerClock));
+    assert_eq!(refusal(&ledger, 2, None, &only_first), Some(ErrorCode::SignerClock));
     // A window later it doesn't count any more.
     assert_eq!(refusal(&ledger, 2, Some(now.plus_seconds(DAY)), &only_first), None);
 }
@@ -92,7 +92,7 @@ fn a_late_request_is_judged_at_the_time_when_it_arrived() {
     let last_minute = Timestamp::from_micros(midnight.micros() - 1);
     assert_eq!(refusal(&ledger, 1, Some(midnight), &Late::default()), None);
     let refused = refusal(&ledger, 1, Some(last_minute), &Late::default());
-    assert_eq!(refused, Some(Rule::SignerClock));
+    assert_eq!(refused, Some(ErrorCode::SignerClock));
 }
 
 #[test]

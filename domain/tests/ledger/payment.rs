@@ -2,7 +2,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Bytes, Command, Event, Head, Intent, Network, ProposalId, Rule, Timestamp,
+    Amount, Bytes, Command, Event, Head, Intent, Network, ProposalId, ErrorCode, Timestamp,
     account::LedgerAccount,
     statement::Answer,
     transfer::{Confirmed, TransferEvent},
@@ -76,19 +76,19 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
     let refusals = [
         (
             with_intent(&ledger, 1, |intent| intent.destination = address("rltc1qthief")),
-            Rule::DestinationAllowlist,
+            ErrorCode::DestinationAllowlist,
         ),
         (
             with_intent(&ledger, 2, |intent| intent.amount = Amount::new(10_000_001)),
-            Rule::AmountTier,
+            ErrorCode::AmountTier,
         ),
-        (with_intent(&ledger, 3, |intent| intent.fee_cap = Amount::new(10_001)), Rule::FeeCap),
+        (with_intent(&ledger, 3, |intent| intent.fee_cap = Amount::new(10_001)), ErrorCode::FeeCap),
         // Rules count the whole amount, although less arrives.
         (
             with_intent(&ledger, 4, |intent| {
                 (intent.amount, intent.includes_fee) = (Amount::new(10_000_001), true);
             }),
-            Rule::AmountTier,
+            ErrorCode::AmountTier,
         ),
     ];
     for (n, (request, rule)) in (1..).zip(refusals) {
@@ -112,24 +112,24 @@ fn a_request_must_fit_its_account_and_wallet() {
         let request = with_intent(&ledger, 1, |intent| {
             (intent.account, intent.fees_from) = (account, account);
         });
-        ledger.refused(request, Rule::AccountState);
+        ledger.refused(request, ErrorCode::AccountState);
     }
-    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), Rule::WalletState);
-    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = ETH_WALLET), Rule::WalletState);
+    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), ErrorCode::WalletState);
+    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = ETH_WALLET), ErrorCode::WalletState);
     ledger.refused(
         with_intent(&ledger, 1, |intent| intent.amount = Amount::ZERO),
-        Rule::AmountInvalid,
+        ErrorCode::AmountInvalid,
     );
     let one_too_many = with_intent(&ledger, 1, |intent| {
         intent.amount = Amount::new(1_799_001);
     });
-    ledger.refused(one_too_many, Rule::AccountOverdraw);
+    ledger.refused(one_too_many, ErrorCode::AccountOverdraw);
     ledger
         .execute(with_intent(&ledger, 1, |intent| intent.amount = Amount::new(1_799_000)))
         .unwrap();
     assert_eq!(available(&ledger), 0);
-    ledger.refused(with_intent(&ledger, 2, |_| ()), Rule::AccountOverdraw);
-    ledger.refused(with_intent(&ledger, 1, |_| ()), Rule::IdTaken);
+    ledger.refused(with_intent(&ledger, 2, |_| ()), ErrorCode::AccountOverdraw);
+    ledger.refused(with_intent(&ledger, 1, |_| ()), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
     for (n, wallet, account) in [(1, LTC_WALLET, LTC_ACCOUNT), (2, ETH_WALLET, ETH_ACCOUNT)] {
         ledger.deposit(wallet, 1, 600_000);
         let request = ledger.request(n, wallet, 600_000);
-        ledger.refused(request.clone(), Rule::AccountOverdraw);
+        ledger.refused(request.clone(), ErrorCode::AccountOverdraw);
         let Command::RequestTransfer { intent, proposal, maker, expires_at } = request else {
             unreachable!()
         };
@@ -148,7 +148,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         ledger.execute(ledger.attempt(n, 1)).unwrap();
         assert_eq!(ledger.authorised(n, 1), Ok(()));
         ledger.execute(signed(n, 1)).unwrap();
-        ledger.refused(confirm(n, 1, 600_000, None), Rule::AmountInvalid);
+        ledger.refused(confirm(n, 1, 600_000, None), ErrorCode::AmountInvalid);
         // The attempt could cost 500, and the network took 400.
         ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
         let claim = ledger.state.accounts[&account].claim().unwrap();
@@ -167,7 +167,7 @@ fn something_must_arrive_whatever_the_network_takes() {
     };
     let nothing = with_its_fee(1_000);
     let least = with_its_fee(1_001);
-    ledger.refused(nothing, Rule::FeeCap);
+    ledger.refused(nothing, ErrorCode::FeeCap);
     ledger.execute(least).unwrap();
 }
 
@@ -180,7 +180,7 @@ fn amounts_that_the_ledger_cannot_add_up_are_refused() {
     let (deposit, seen) = seen(LTC_WALLET, 9, u128::MAX);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    ledger.refused(credit, Rule::AmountInvalid);
+    ledger.refused(credit, ErrorCode::AmountInvalid);
 }
 
 #[test]
@@ -192,11 +192,11 @@ fn only_an_initiator_can_request_a_transfer_and_only_once() {
         maker,
         expires_at: ledger.in_an_hour(),
     };
-    ledger.refused(ask(&ledger, 1, BEN), Rule::RoleMissing);
-    ledger.refused(ask(&ledger, 1, AUDITOR), Rule::RoleMissing);
+    ledger.refused(ask(&ledger, 1, BEN), ErrorCode::RoleMissing);
+    ledger.refused(ask(&ledger, 1, AUDITOR), ErrorCode::RoleMissing);
     ledger.execute(ask(&ledger, 1, MAKER)).unwrap();
     // Another transfer with the same proposal.
-    ledger.refused(ask(&ledger, 2, MAKER), Rule::IdTaken);
+    ledger.refused(ask(&ledger, 2, MAKER), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -209,8 +209,8 @@ fn a_proposal_is_open_no_longer_than_the_policy_allows() {
         expires_at,
     };
     let now = ledger.now;
-    ledger.refused(ask(now), Rule::ProposalExpiry);
-    ledger.refused(ask(now.plus_seconds(86_401)), Rule::ProposalExpiry);
+    ledger.refused(ask(now), ErrorCode::ProposalExpiry);
+    ledger.refused(ask(now.plus_seconds(86_401)), ErrorCode::ProposalExpiry);
     ledger.execute(ask(now.plus_seconds(86_400))).unwrap();
 }
 
@@ -221,7 +221,7 @@ fn the_maker_of_a_transfer_can_never_approve_it() {
     let intent = intent(1, LTC_WALLET, 1_000);
     let proposal = transfer_proposal(1);
     ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
-    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::MakerChecker);
+    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::MakerChecker);
     ledger.approve(transfer_proposal(1), &[BEN, CAT]);
 }
 
@@ -231,12 +231,12 @@ fn an_approver_can_answer_only_once() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN]);
     ledger
-        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::AlreadyAnswered);
+        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::AlreadyAnswered);
     ledger
-        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Decline), Rule::AlreadyAnswered);
+        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Decline), ErrorCode::AlreadyAnswered);
     ledger.execute(ledger.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
     ledger
-        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::AlreadyAnswered);
+        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), ErrorCode::AlreadyAnswered);
     assert_eq!(status(&ledger, 1), "awaiting-approval");
 }
 
@@ -246,11 +246,11 @@ fn only_approvers_of_the_group_can_answer() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(
         ledger.answer(transfer_proposal(1), DAN, Answer::Approve),
-        Rule::ApproverNotInGroup,
+        ErrorCode::ApproverNotInGroup,
     );
     ledger
-        .refused(ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve), Rule::RoleMissing);
-    ledger.refused(ledger.answer(transfer_proposal(1), MAKER, Answer::Approve), Rule::MakerChecker);
+        .refused(ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve), ErrorCode::RoleMissing);
+    ledger.refused(ledger.answer(transfer_proposal(1), MAKER, Answer::Approve), ErrorCode::MakerChecker);
 }
 
 /// The key must be the approver's own.
@@ -272,8 +272,8 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
         },
     };
     let text = ledger.statement(proposal, ANN, Answer::Approve);
-    let wrong = Rule::ApprovalSignature;
-    ledger.refused(answer(&others, &text, Answer::Approve), Rule::ApprovalKeyUnknown);
+    let wrong = ErrorCode::ApprovalSignature;
+    ledger.refused(answer(&others, &text, Answer::Approve), ErrorCode::ApprovalKeyUnknown);
     ledger.refused(answer(&mine, &text, Answer::Decline), wrong);
     let other = ledger.statement(transfer_proposal(2), ANN, Answer::Approve);
     ledger.refused(answer(&mine, &other, Answer::Approve), wrong);
@@ -302,7 +302,7 @@ fn a_signature_from_another_log_is_refused() {
     let mut other = TestLedger::funded();
     other.execute(other.request(2, LTC_WALLET, 1_000)).unwrap();
     other.execute(other.request(1, LTC_WALLET, 1_000)).unwrap();
-    other.refused(elsewhere, Rule::ApprovalSignature);
+    other.refused(elsewhere, ErrorCode::ApprovalSignature);
     assert_ne!(ledger.state.opened_at[&transfer_proposal(1)], Head::default());
 }
 
@@ -317,7 +317,7 @@ fn a_declined_transfer_releases_its_hold() {
     assert_eq!(status(&ledger, 1), "rejected");
     assert_eq!(available(&ledger), 1_800_000);
     ledger
-        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::ProposalNotOpen);
+        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), ErrorCode::ProposalNotOpen);
 }
 
 /// The maker can do so only while its proposal is open.
@@ -326,13 +326,13 @@ fn only_the_maker_can_cancel_a_transfer() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let cancel = |n, person| Command::CancelProposal { proposal: transfer_proposal(n), person };
-    ledger.refused(cancel(1, ANN), Rule::NotTheMaker);
-    ledger.refused(cancel(9, MAKER), Rule::ProposalNotOpen);
+    ledger.refused(cancel(1, ANN), ErrorCode::NotTheMaker);
+    ledger.refused(cancel(9, MAKER), ErrorCode::ProposalNotOpen);
     ledger.execute(cancel(1, MAKER)).unwrap();
     assert_eq!(status(&ledger, 1), "cancelled");
     assert_eq!(available(&ledger), 1_800_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
-    ledger.refused(cancel(2, MAKER), Rule::ProposalNotOpen);
+    ledger.refused(cancel(2, MAKER), ErrorCode::ProposalNotOpen);
 }
 
 #[test]
@@ -342,16 +342,16 @@ fn proposals_and_approvals_expire() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.start_signing(3, LTC_WALLET, 1_000);
-    ledger.refused(expire(1), Rule::ProposalExpiry);
-    ledger.refused(expire(2), Rule::ProposalExpiry);
+    ledger.refused(expire(1), ErrorCode::ProposalExpiry);
+    ledger.refused(expire(2), ErrorCode::ProposalExpiry);
     ledger.wait(3_600);
-    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::ProposalExpiry);
+    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::ProposalExpiry);
     ledger.execute(expire(1)).unwrap();
     ledger.execute(expire(2)).unwrap();
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
     // Signers may be at work, so it can fail or confirm, but not expire.
-    ledger.refused(expire(3), Rule::TransferState);
-    assert_eq!(ledger.authorised(3, 1).unwrap_err().rule, Rule::SignerExpired);
+    ledger.refused(expire(3), ErrorCode::TransferState);
+    assert_eq!(ledger.authorised(3, 1).unwrap_err().rule, ErrorCode::SignerExpired);
     assert_eq!(available(&ledger), 1_798_000);
 }
 
@@ -359,9 +359,9 @@ fn proposals_and_approvals_expire() {
 fn unknown_proposals_and_transfers_are_refused() {
     let mut ledger = TestLedger::funded();
     let none = ProposalId(Uuid::from_u128(0xeee));
-    ledger.refused(ledger.answer(none, ANN, Answer::Approve), Rule::ProposalNotOpen);
-    ledger.refused(Command::ExpireProposal { proposal: none }, Rule::ProposalNotOpen);
-    ledger.refused(fail(9), Rule::TransferState);
-    ledger.refused(confirm(9, 1, 1, None), Rule::TransferState);
-    assert_eq!(ledger.authorised(9, 1).unwrap_err().rule, Rule::TransferState);
+    ledger.refused(ledger.answer(none, ANN, Answer::Approve), ErrorCode::ProposalNotOpen);
+    ledger.refused(Command::ExpireProposal { proposal: none }, ErrorCode::ProposalNotOpen);
+    ledger.refused(fail(9), ErrorCode::TransferState);
+    ledger.refused(confirm(9, 1, 1, None), ErrorCode::TransferState);
+    assert_eq!(ledger.authorised(9, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

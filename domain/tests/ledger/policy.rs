@@ -2,7 +2,7 @@
 
 use crate::{commands::*, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Command, Network, ProposalId, Rule,
+    Amount, Command, Network, ProposalId, ErrorCode,
     policy::{Approvals, Demand, Destination, Policy},
     proposal::Subject,
     statement::Answer,
@@ -74,7 +74,7 @@ fn a_declined_policy_changes_nothing() {
     for who in [ANN, BEN] {
         ledger.execute(ledger.answer(PROPOSAL, who, Answer::Decline)).unwrap();
     }
-    ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, Rule::ProposalNotOpen);
+    ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
     assert_eq!(standing_policy(&ledger), policy());
 }
 
@@ -93,11 +93,11 @@ fn the_next_policy_must_be_valid_and_have_the_next_version() {
     ];
     for change in wrong {
         let command = propose(&ledger, PROPOSAL, change);
-        ledger.refused(command, Rule::PolicyInvalid);
+        ledger.refused(command, ErrorCode::PolicyInvalid);
     }
     let strangers = rule("strangers", Approvals { require: quorum(2, "nobody") });
     let strangers = propose(&ledger, PROPOSAL, |policy| policy.rules.push(strangers));
-    ledger.refused(strangers, Rule::QuorumUnmeetable);
+    ledger.refused(strangers, ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn signers_hold_an_approved_transfer_to_the_present_allowlist() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
     enact(&mut ledger, PROPOSAL, |policy| policy.destinations.clear());
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerPolicy);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
     let second = ProposalId(Uuid::from_u128(0x9b));
     ledger.execute(propose(&ledger, second, |policy| policy.proposal_lifetime_s = 200)).unwrap();
     enact(&mut ledger, PROPOSAL, |policy| policy.proposal_lifetime_s = 100);
-    ledger.refused(ledger.answer(second, BEN, Answer::Approve), Rule::PolicyInvalid);
+    ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::PolicyInvalid);
     ledger.execute(Command::CancelProposal { proposal: second, person: MAKER }).unwrap();
 }
 
@@ -128,7 +128,7 @@ fn an_asset_without_a_fee_cap_or_confirmations_is_not_served() {
     });
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.refused(Command::CreditDeposit { deposit, confirmations: 99 }, Rule::PolicyInvalid);
+    ledger.refused(Command::CreditDeposit { deposit, confirmations: 99 }, ErrorCode::PolicyInvalid);
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(events.len(), 2, "asked and refused");
     assert_eq!(Amount::ZERO, ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending());
@@ -138,7 +138,7 @@ fn an_asset_without_a_fee_cap_or_confirmations_is_not_served() {
 fn a_transfers_proposal_is_not_enacted_as_a_policy() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, Rule::ProposalKind);
+    ledger.refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, ErrorCode::ProposalKind);
 }
 
 /// The label once imitated the words of the scope that it replaced, so the change didn't show.
@@ -150,7 +150,7 @@ fn a_rule_cannot_select_a_label_that_matches_nothing() {
             "exchange-ltc; only above 1.00000000 LTC (100000000 litoshi) of litecoin-regtest/ltc";
         policy.rules[0].scope.destinations = [label(words)].into();
     });
-    ledger.refused(disguised, Rule::PolicyInvalid);
+    ledger.refused(disguised, ErrorCode::PolicyInvalid);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_rule_cannot_select_a_label_that_only_another_network_has() {
         policy.rules[0].scope.destinations = [label("exchange-ltc")].into();
         policy.rules[0].scope.networks = [Network::ETHEREUM_DEV].into();
     });
-    ledger.refused(elsewhere, Rule::PolicyInvalid);
+    ledger.refused(elsewhere, ErrorCode::PolicyInvalid);
 }
 
 #[test]
@@ -169,6 +169,6 @@ fn a_destination_cannot_be_labeled_like_a_wallet_of_ours() {
     for name in [format!("our wallet {LTC_WALLET}"), "own-address-in-the-successor".to_owned()] {
         let relabel =
             propose(&ledger, PROPOSAL, |policy| policy.destinations[0].label = label(&name));
-        ledger.refused(relabel, Rule::PolicyInvalid);
+        ledger.refused(relabel, ErrorCode::PolicyInvalid);
     }
 }

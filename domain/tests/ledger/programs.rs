@@ -4,7 +4,7 @@
 
 use crate::{bookings, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
-    Amount, Command, PersonId, ProposalId, Rule,
+    Amount, Command, PersonId, ProposalId, ErrorCode,
     approval_key::ApprovalKey,
     charter::{PeopleChange, Person, Role},
     policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},
@@ -52,7 +52,7 @@ const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::n
 fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
     let mut ledger = book_with_programs();
     let unlimited = policy::propose(&ledger, PROPOSAL, ask_programs);
-    ledger.refused(unlimited, Rule::PolicyInvalid);
+    ledger.refused(unlimited, ErrorCode::PolicyInvalid);
     for (per, max) in [
         (LimitPer::All, VelocityLimit::Count { transfers: 1 }),
         (LimitPer::Destination, MOST),
@@ -62,7 +62,7 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
             ask_programs(policy);
             limit(policy, per, max);
         });
-        ledger.refused(weak, Rule::PolicyInvalid);
+        ledger.refused(weak, ErrorCode::PolicyInvalid);
     }
     let limited = policy::propose(&ledger, PROPOSAL, |policy| {
         ask_programs(policy);
@@ -77,7 +77,7 @@ fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
     governance::change(&mut ledger, 1, PeopleChange::Enrol(program(ONE, "board")));
     let second = people(&ledger, PeopleChange::Enrol(program(TWO, "board")));
-    ledger.refused(second, Rule::PolicyInvalid);
+    ledger.refused(second, ErrorCode::PolicyInvalid);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn programs_approve_transfers_but_no_changes_of_people() {
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
     ledger.execute(people(&ledger, PeopleChange::Remove { person: DAN })).unwrap();
     let answer = ledger.answer(governance::proposal_id(9), ONE, Answer::Approve);
-    ledger.refused(answer, Rule::ApproverNotInGroup);
+    ledger.refused(answer, ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn programs_approve_bookings_if_the_policy_asks_them() {
     let mut ledger = book_with_programs();
     bookings::allow(&mut ledger, "programs");
     let proposal = bookings::open(&mut ledger, &bookings::sale("trades", 1_000));
-    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), Rule::ApproverNotInGroup);
+    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal, &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
 }
@@ -112,7 +112,7 @@ fn programs_count_as_nobody_in_governance() {
     let mut ledger = book_with_programs();
     let by_programs = governance(2, "programs");
     let theirs = people(&ledger, PeopleChange::ChangeGovernance(by_programs));
-    ledger.refused(theirs, Rule::QuorumUnmeetable);
+    ledger.refused(theirs, ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
@@ -128,6 +128,6 @@ fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
         Person { approval_keys: vec![key], ..usual() },
     ] {
         let enrol = people(&ledger, PeopleChange::Enrol(wrong));
-        ledger.refused(enrol, Rule::CharterInvalid);
+        ledger.refused(enrol, ErrorCode::CharterInvalid);
     }
 }

@@ -13,7 +13,7 @@ use std::{
     sync::OnceLock,
 };
 use strongroom_domain::{
-    Amount, Command, Event, PersonId, ProposalId, Recorded, Rule, State, Stream, WalletId,
+    Amount, Command, Event, PersonId, ProposalId, Recorded, ErrorCode, State, Stream, WalletId,
     account::LedgerAccount,
     judge,
     policy::{Delay, Demand, Policy},
@@ -243,7 +243,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             Command::AuthoriseAttempt { transfer, attempt, spends }
         }
         Step::Refuse(n, attempt) => {
-            let rule = Rule::SignerClock;
+            let rule = ErrorCode::SignerClock;
             let reason = "its clock strays".to_owned();
             let refused = AttemptRefused { attempt, signer: signer(1), rule, reason };
             Command::RecordRefusal { transfer: transfer(n), refused }

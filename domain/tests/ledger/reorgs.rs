@@ -2,7 +2,7 @@
 
 use crate::{commands::*, ledger::*, names::*, stuck::undo};
 use strongroom_domain::{
-    Command, DepositId, Network, Rule, Spends, deposit::DepositSeen, wallet::OutPoint,
+    Command, DepositId, Network, ErrorCode, Spends, deposit::DepositSeen, wallet::OutPoint,
 };
 
 /// The change of transfer 1.
@@ -32,7 +32,7 @@ fn a_reserved_utxo_cannot_return_with_another_amount() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let (_, seen) = seen(LTC_WALLET, 1, 600_001);
-    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::DepositState);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
     ledger.deposit(LTC_WALLET, 1, 600_000);
 }
 
@@ -55,7 +55,7 @@ fn a_restored_reservation_cannot_take_a_free_utxo() {
     let deposit = DepositId::of(Network::LITECOIN_REGTEST, &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    ledger.refused(undo(2), Rule::WalletReserved);
+    ledger.refused(undo(2), ErrorCode::WalletReserved);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     ledger.execute(undo(2)).unwrap();
 }

@@ -15,7 +15,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, Digest, Event, PersonId, Rule, WalletId,
+    AccountId, Amount, Asset, Command, Digest, Event, PersonId, ErrorCode, WalletId,
     proposal::ProveReserves,
     reserves::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
@@ -180,9 +180,9 @@ fn the_key_of_a_wallet_signs_once_for_all_its_assets() {
     let both = counted(&ledger, ETH_WALLET, 990, 10);
     let mut fewer = both.clone();
     fewer.wallets.get_mut(&ETH_WALLET).unwrap().remove(&usdc);
-    ledger.refused(Command::CountReserves(fewer), Rule::ReservesState);
+    ledger.refused(Command::CountReserves(fewer), ErrorCode::ReservesState);
     let more = counted(&ledger, ETH_WALLET, 0, 1_001);
-    ledger.refused(Command::CountReserves(more), Rule::ReservesState);
+    ledger.refused(Command::CountReserves(more), ErrorCode::ReservesState);
     ledger.execute(Command::CountReserves(both)).unwrap();
     ledger.execute(Command::ProveReserves(proven(&ledger, ETH_WALLET))).unwrap();
     let totals = epoch(&ledger).totals().unwrap();
@@ -222,15 +222,15 @@ fn one_epoch_is_open_at_a_time() {
     ledger.execute(propose(&ledger, 1, ProveReserves {}.into())).unwrap();
     ledger.execute(propose(&ledger, 2, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(propose(&ledger, 3, ProveReserves {}.into()), Rule::ReservesState);
+    ledger.refused(propose(&ledger, 3, ProveReserves {}.into()), ErrorCode::ReservesState);
     ledger.approve(proposal_id(2), &[ANN]);
-    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), Rule::ReservesState);
+    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), ErrorCode::ReservesState);
 }
 
 #[test]
 fn an_institution_that_owes_nothing_has_nothing_to_prove() {
     let mut ledger = TestLedger::with_wallets();
-    ledger.refused(propose(&ledger, 1, ProveReserves {}.into()), Rule::ReservesState);
+    ledger.refused(propose(&ledger, 1, ProveReserves {}.into()), ErrorCode::ReservesState);
 }
 
 #[test]
@@ -240,12 +240,12 @@ fn the_trees_of_an_epoch_cannot_change() {
     let roots = trees(&ledger);
     let mut fewer = roots.clone();
     fewer.trees.remove(&ETH);
-    ledger.refused(Command::CommitReserves(fewer), Rule::ReservesState);
+    ledger.refused(Command::CommitReserves(fewer), ErrorCode::ReservesState);
     ledger.execute(Command::CommitReserves(roots.clone())).unwrap();
     assert_eq!(ledger.execute(Command::CommitReserves(roots.clone())).unwrap(), []);
     let mut other = roots;
     other.trees.get_mut(&LTC).unwrap().root = Digest([9; 32]);
-    ledger.refused(Command::CommitReserves(other), Rule::ReservesState);
+    ledger.refused(Command::CommitReserves(other), ErrorCode::ReservesState);
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn funds_beyond_the_log_never_count() {
 fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
     let mut ledger = committed();
     let more = counted(&ledger, LTC_WALLET, 0, MONEY + 1);
-    ledger.refused(Command::CountReserves(more), Rule::ReservesState);
+    ledger.refused(Command::CountReserves(more), ErrorCode::ReservesState);
     ledger.execute(Command::CountReserves(counted(&ledger, LTC_WALLET, MONEY - 5, 5))).unwrap();
     // A later look can't replace the one for which keys sign.
     let later = counted(&ledger, LTC_WALLET, MONEY, 0);
@@ -275,7 +275,7 @@ fn funds_that_a_wallet_lacks_on_its_chain_never_count() {
 fn a_keys_signature_counts_for_one_epoch() {
     let mut ledger = committed();
     let first = proven(&ledger, LTC_WALLET);
-    ledger.refused(Command::ProveReserves(first), Rule::ReservesState);
+    ledger.refused(Command::ProveReserves(first), ErrorCode::ReservesState);
     let mut ledger = looked_at();
     let right = proven(&ledger, LTC_WALLET);
     for wrong in [
@@ -283,7 +283,7 @@ fn a_keys_signature_counts_for_one_epoch() {
         Proven { signature: String::new(), ..right.clone() },
         Proven { signature: "7".repeat(2_001), ..right.clone() },
     ] {
-        ledger.refused(Command::ProveReserves(wrong), Rule::ReservesState);
+        ledger.refused(Command::ProveReserves(wrong), ErrorCode::ReservesState);
     }
     ledger.execute(Command::ProveReserves(right)).unwrap();
     ledger.execute(seal(1, 1)).unwrap();
@@ -294,15 +294,15 @@ fn a_keys_signature_counts_for_one_epoch() {
 #[test]
 fn only_a_complete_epoch_can_be_sealed() {
     let mut ledger = TestLedger::with_officers();
-    ledger.refused(seal(1, 0), Rule::ReservesState);
+    ledger.refused(seal(1, 0), ErrorCode::ReservesState);
     open(&mut ledger, 1);
-    ledger.refused(seal(1, 2), Rule::ReservesState);
+    ledger.refused(seal(1, 2), ErrorCode::ReservesState);
     let mut ledger = looked_at();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
-    ledger.refused(seal(1, 0), Rule::ReservesState);
-    ledger.refused(seal(2, 1), Rule::ReservesState);
+    ledger.refused(seal(1, 0), ErrorCode::ReservesState);
+    ledger.refused(seal(2, 1), ErrorCode::ReservesState);
     let by_auditor = Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: AUDITOR };
-    ledger.refused(by_auditor, Rule::RoleMissing);
+    ledger.refused(by_auditor, ErrorCode::RoleMissing);
     let assets = epoch(&ledger).assets();
     let manifest = epoch(&ledger).manifest();
     let events = ledger.execute(seal(1, 1)).unwrap();
@@ -315,7 +315,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     assert_eq!(sealed.reserves, Digest::of(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));
     let root = sealed.root;
-    ledger.refused(seal(1, 1), Rule::ReservesState);
+    ledger.refused(seal(1, 1), ErrorCode::ReservesState);
     open(&mut ledger, 2);
     let facts = ledger.state.reserves.facts(1, Digest::ZERO, ledger.now).unwrap();
     assert_eq!((facts.number, facts.previous), (2, root));
@@ -350,7 +350,7 @@ fn hidden_totals_cannot_be_guessed_from_what_is_published() {
 fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
     let mut ledger = looked_at();
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
-    ledger.refused(hide(1), Rule::ReservesState);
+    ledger.refused(hide(1), ErrorCode::ReservesState);
 }
 
 /// A log whose policy has opened an epoch.
@@ -365,13 +365,13 @@ pub(crate) fn scheduled() -> TestLedger {
 
 #[test]
 fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
-    TestLedger::with_officers().refused(Command::OpenReserves, Rule::ReservesState);
+    TestLedger::with_officers().refused(Command::OpenReserves, ErrorCode::ReservesState);
     let mut ledger = scheduled();
-    ledger.refused(Command::OpenReserves, Rule::ReservesState);
+    ledger.refused(Command::OpenReserves, ErrorCode::ReservesState);
     let reason = "a test".to_owned();
     ledger.execute(Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason })).unwrap();
     ledger.wait(86_399);
-    ledger.refused(Command::OpenReserves, Rule::ReservesState);
+    ledger.refused(Command::OpenReserves, ErrorCode::ReservesState);
     ledger.wait(1);
     ledger.execute(Command::OpenReserves).unwrap();
     assert_eq!(epoch(&ledger).number, 2);
@@ -381,7 +381,7 @@ fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
 fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
     let mut ledger = looked_at();
     let remark = |person, remark| Command::RemarkReserves(remarked(1, person, remark));
-    ledger.refused(remark(AUDITOR, Remark::Confirmed), Rule::ReservesState);
+    ledger.refused(remark(AUDITOR, Remark::Confirmed), ErrorCode::ReservesState);
     ledger.execute(seal(1, 2)).unwrap();
     for (person, remark_kind) in [
         (OLA, Remark::Confirmed),
@@ -389,7 +389,7 @@ fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
         (AUDITOR, Remark::Delivered),
         (CAT, Remark::Delivered),
     ] {
-        ledger.refused(remark(person, remark_kind), Rule::RoleMissing);
+        ledger.refused(remark(person, remark_kind), ErrorCode::RoleMissing);
     }
     for (person, remark_kind) in [(OLA, Remark::Delivered), (AUDITOR, Remark::Disputed)] {
         assert_eq!(ledger.execute(remark(person, remark_kind)).unwrap().len(), 1);
@@ -399,15 +399,15 @@ fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
 #[test]
 fn forged_steps_of_an_epoch_are_refused() {
     let mut ledger = committed();
-    ledger.refused(seal(1, 0), Rule::ReservesState);
+    ledger.refused(seal(1, 0), ErrorCode::ReservesState);
     let unlooked = counted(&ledger, LTC_WALLET, MONEY, MONEY + 1);
-    ledger.refused(Command::CountReserves(unlooked), Rule::ReservesState);
-    ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), Rule::ReservesState);
+    ledger.refused(Command::CountReserves(unlooked), ErrorCode::ReservesState);
+    ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), ErrorCode::ReservesState);
     let reason = "nobody asked".to_owned();
     let aborted = Aborted { epoch: 1, person: AUDITOR, reason };
-    ledger.refused(Command::AbortReserves(aborted), Rule::RoleMissing);
+    ledger.refused(Command::AbortReserves(aborted), ErrorCode::RoleMissing);
     let remarked = remarked(1, AUDITOR, Remark::Confirmed);
-    ledger.refused(Command::RemarkReserves(remarked), Rule::ReservesState);
+    ledger.refused(Command::RemarkReserves(remarked), ErrorCode::ReservesState);
 }
 
 #[test]

@@ -4,12 +4,12 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Digest, PersonId, Position, Rule,
+    Command, Digest, PersonId, Position, ErrorCode,
     charter::{LogResumed, ResumptionSignature},
     statement,
 };
 
-fn refused(change: impl FnOnce(&mut LogResumed), rule: Rule) {
+fn refused(change: impl FnOnce(&mut LogResumed), rule: ErrorCode) {
     let mut ledger = TestLedger::founded();
     let mut certificate = ledger.certificate(1, &[ANN, BEN]);
     change(&mut certificate);
@@ -38,15 +38,15 @@ fn a_log_goes_on_under_another_origin() {
 
 #[test]
 fn only_the_governance_quorum_lets_a_log_go_on() {
-    refused(|c| drop(c.signatures.pop()), Rule::LogResumption);
-    refused(|c| c.signatures.clear(), Rule::LogResumption);
-    refused(|c| c.signatures[1] = c.signatures[0].clone(), Rule::ApproverNotInGroup);
-    refused(|c| c.signatures[1] = signed(c, DAN), Rule::ApproverNotInGroup);
-    refused(|c| c.signatures[1] = signed(c, MAKER), Rule::RoleMissing);
-    refused(|c| c.signatures[1].key = public(&key_of(ANN.0)), Rule::ApprovalKeyUnknown);
+    refused(|c| drop(c.signatures.pop()), ErrorCode::LogResumption);
+    refused(|c| c.signatures.clear(), ErrorCode::LogResumption);
+    refused(|c| c.signatures[1] = c.signatures[0].clone(), ErrorCode::ApproverNotInGroup);
+    refused(|c| c.signatures[1] = signed(c, DAN), ErrorCode::ApproverNotInGroup);
+    refused(|c| c.signatures[1] = signed(c, MAKER), ErrorCode::RoleMissing);
+    refused(|c| c.signatures[1].key = public(&key_of(ANN.0)), ErrorCode::ApprovalKeyUnknown);
     refused(
         |c| c.signatures[1].signature = c.signatures[0].signature.clone(),
-        Rule::ApprovalSignature,
+        ErrorCode::ApprovalSignature,
     );
 }
 
@@ -66,19 +66,19 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
                 change(c);
                 again(c);
             },
-            Rule::LogResumption,
+            ErrorCode::LogResumption,
         );
         refused(
             |c| change(c),
             // Checked before the signature, because the place is wrong whoever signed.
-            Rule::LogResumption,
+            ErrorCode::LogResumption,
         );
     }
-    refused(|c| c.resumption.abandoned.position = Position::LAST, Rule::ApprovalSignature);
+    refused(|c| c.resumption.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
     let mut ledger = TestLedger::founded();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     ledger.execute(Command::ResumeLog(certificate.clone())).unwrap();
-    ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
+    ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_number_that_was_given_up_is_not_used_again() {
     ledger.execute(Command::ResumeLog(certificate)).unwrap();
     for taken in [1, 3] {
         let certificate = ledger.certificate(taken, &[ANN, BEN]);
-        ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
+        ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
     }
     let certificate = ledger.certificate(4, &[ANN, BEN]);
     ledger.execute(Command::ResumeLog(certificate)).unwrap();
@@ -102,6 +102,6 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
-    ledger.refused(Command::ResumeLog(certificate), Rule::LogResumption);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::TransferState);
+    ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

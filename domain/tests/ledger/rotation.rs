@@ -5,7 +5,7 @@
 use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, Intent, KeyId, Network,
-    ProposalId, Rule, Spends, Tokens, WalletId,
+    ProposalId, ErrorCode, Spends, Tokens, WalletId,
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
@@ -233,7 +233,7 @@ fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
     let change = vec![Coin::new(confirmed.outpoint(), confirmed.paid, path)];
-    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::InternalMove);
+    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalMove);
     ledger.execute(arrived(1, amount)).unwrap();
 }
 
@@ -274,9 +274,9 @@ fn wallets_hold_what_is_owed_at_every_step() {
 fn only_a_rotation_allows_sweeps_and_only_as_approved() {
     let mut ledger = ready();
     let request = sweep(&ledger, 1, LTC_WALLET);
-    ledger.refused(Command::RequestMove(request), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(request), ErrorCode::InternalMove);
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
-    ledger.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), ErrorCode::InternalMove);
     ledger.approve(rotation_proposal(1), &[ANN, BEN]);
     let right = sweep(&ledger, 1, LTC_WALLET);
     let intent = |change: &dyn Fn(&mut Intent)| {
@@ -309,7 +309,7 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         internal(&|internal| internal.utxos = Vec::new()),
     ];
     for requested in wrong {
-        ledger.refused(Command::RequestMove(requested), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(requested), ErrorCode::InternalMove);
     }
     ledger.execute(Command::RequestMove(right)).unwrap();
 }
@@ -319,7 +319,7 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, fee_cap) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        ledger.refused(sweep_of(&ledger, 1, amount, fee_cap), Rule::InternalMove);
+        ledger.refused(sweep_of(&ledger, 1, amount, fee_cap), ErrorCode::InternalMove);
     }
     ledger.execute(sweep_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
@@ -329,7 +329,7 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
     };
     let attempt = AttemptAuthorised { fee: Amount::new(1_001), ..attempt };
     let bumped = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
-    ledger.refused(bumped, Rule::FeeCap);
+    ledger.refused(bumped, ErrorCode::FeeCap);
 }
 
 #[test]
@@ -341,7 +341,7 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_people_approved() {
     // attempt was authorised for: 500. What the server says afterwards doesn't count.
     for n in 1..=2 {
         ledger.execute(sweep_of(&ledger, n, 30_000, 1_000)).unwrap();
-        ledger.refused(sweep_of(&ledger, 10, 30_000, 1_000), Rule::Budget);
+        ledger.refused(sweep_of(&ledger, 10, 30_000, 1_000), ErrorCode::Budget);
         ledger.execute(authorise(&ledger, n, ETH_WALLET)).unwrap();
         let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(n, 2) else {
             unreachable!()
@@ -357,9 +357,9 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_people_approved() {
         ledger.execute(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
     }
     assert_eq!(ledger.state.budgets[&ETH_WALLET].authorised(), Amount::new(1_000));
-    ledger.refused(sweep_of(&ledger, 4, 30_000, 901), Rule::Budget);
+    ledger.refused(sweep_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
     // Earlier sweeps count towards the total, so a second rotation needs a higher one.
-    ledger.refused(propose(&ledger, 2, total(1_999)), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 2, total(1_999)), ErrorCode::RotationInvalid);
     rotate(&mut ledger, 2, total(2_000));
     ledger.execute(sweep_of(&ledger, 4, 30_000, 1_000)).unwrap();
 }
@@ -386,7 +386,7 @@ fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
     assert_eq!(left(&ledger), Some(Amount::new(20_999)));
     ledger.execute(Command::RetireKey { wallet: LTC_WALLET }).unwrap();
     // More than there is, and an address that is neither on the allowlist nor the account's own.
-    ledger.refused(ledger.request(2, LTC_WALLET, 21_000), Rule::WalletRotated);
+    ledger.refused(ledger.request(2, LTC_WALLET, 21_000), ErrorCode::WalletRotated);
     let to = |ledger: &TestLedger, n, destination: Address| {
         let Command::RequestTransfer { intent, proposal, maker, expires_at } =
             ledger.request(n, LTC_WALLET, 10_000)
@@ -413,8 +413,8 @@ fn a_wallet_cannot_get_another_successor() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };
-    ledger.refused(propose(&ledger, 2, other), Rule::WalletRotated);
-    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), Rule::WalletRotated);
+    ledger.refused(propose(&ledger, 2, other), ErrorCode::WalletRotated);
+    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), ErrorCode::WalletRotated);
     let dearer = Rotation { fee_cap: Amount::new(2_000), ..rotation(LTC_WALLET) };
     rotate(&mut ledger, 2, dearer);
     assert_eq!(sweep(&ledger, 1, LTC_WALLET).intent.fee_cap, Amount::new(2_000));
@@ -424,17 +424,17 @@ fn a_wallet_cannot_get_another_successor() {
 fn a_successor_is_another_wallet_in_use_on_the_same_network() {
     let mut ledger = ready();
     let rotation_to = |successor| Rotation { successor, ..rotation(LTC_WALLET) };
-    ledger.refused(propose(&ledger, 1, rotation_to(LTC_WALLET)), Rule::RotationInvalid);
-    ledger.refused(propose(&ledger, 1, rotation_to(NEW_ETH)), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, rotation_to(LTC_WALLET)), ErrorCode::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, rotation_to(NEW_ETH)), ErrorCode::RotationInvalid);
     let fees = Rotation { fees_from: ETH_ACCOUNT, ..rotation(LTC_WALLET) };
-    ledger.refused(propose(&ledger, 1, fees), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, fees), ErrorCode::RotationInvalid);
     let free = Rotation { fee_cap: Amount::ZERO, ..rotation(LTC_WALLET) };
-    ledger.refused(propose(&ledger, 1, free), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, free), ErrorCode::RotationInvalid);
     let short = Rotation { fee_total: Amount::new(999), ..rotation(LTC_WALLET) };
-    ledger.refused(propose(&ledger, 1, short), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 1, short), ErrorCode::RotationInvalid);
     let further = Rotation { wallet: NEW_LTC, successor: OTHER_LTC, ..rotation(LTC_WALLET) };
     rotate(&mut ledger, 1, further);
-    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), Rule::RotationInvalid);
+    ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), ErrorCode::RotationInvalid);
 }
 
 #[test]
@@ -442,9 +442,9 @@ fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
     let mut ledger = ready();
     ledger.approve_transfer(5, LTC_WALLET, 1_000);
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
-    ledger.refused(ledger.request(6, LTC_WALLET, 1_000), Rule::WalletRotated);
+    ledger.refused(ledger.request(6, LTC_WALLET, 1_000), ErrorCode::WalletRotated);
     let next = derive(LTC_WALLET, address("rltc1qnext"), Branch::Deposit, 2);
-    ledger.refused(next, Rule::WalletRotated);
+    ledger.refused(next, ErrorCode::WalletRotated);
     // A transfer that was approved before can finish.
     ledger.execute(ledger.attempt(5, 1)).unwrap();
     ledger.authorised(5, 1).unwrap();
@@ -456,10 +456,10 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
-    ledger.refused(retire.clone(), Rule::InternalMove);
+    ledger.refused(retire.clone(), ErrorCode::InternalMove);
     ledger.execute(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET))).unwrap();
     ledger.execute(authorise(&ledger, 1, LTC_WALLET)).unwrap();
-    ledger.refused(retire.clone(), Rule::InternalMove);
+    ledger.refused(retire.clone(), ErrorCode::InternalMove);
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
     let amount = attempts.request.intent.amount;
     ledger.execute(signed(1, 1)).unwrap();
@@ -486,7 +486,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         Command::RequestMove(request)
     };
     for wrong in [99, 1_001] {
-        ledger.refused(token(&ledger, wrong), Rule::InternalMove);
+        ledger.refused(token(&ledger, wrong), ErrorCode::InternalMove);
     }
     ledger.execute(token(&ledger, 1_000)).unwrap();
     ledger.execute(authorise(&ledger, 2, ETH_WALLET)).unwrap();
@@ -510,7 +510,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let asset = tokens::usdc();
     let seen =
         strongroom_domain::deposit::DepositSeen { wallet, address, account, asset, place, ..usual };
-    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalMove);
 }
 
 #[test]
@@ -529,7 +529,7 @@ fn a_sweep_is_nobodys_deposit() {
         ..usual
     };
     let deposit = strongroom_domain::DepositId::of(Network::ETHEREUM_DEV, &seen.place);
-    ledger.refused(Command::SeeDeposit { deposit, seen }, Rule::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalMove);
 }
 
 #[test]
@@ -542,7 +542,7 @@ fn a_sweep_waits_for_freezes_and_does_not_count_in_limits() {
     let set = strongroom_domain::freeze::Set { freeze, scope, person: OLA, reason };
     let mut frozen = ledger.clone();
     frozen.execute(Command::Freeze(set)).unwrap();
-    frozen.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), Rule::Frozen);
+    frozen.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
     let before = ledger.state.usage.clone();
     carry_out(&mut ledger, 1, LTC_WALLET);
     assert_eq!(ledger.state.usage, before);

@@ -3,7 +3,7 @@
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
-    Amount, ClientId, Command, Event, Network, ProposalId, Rule, Timestamp, decide,
+    Amount, ClientId, Command, Event, Network, ProposalId, ErrorCode, Timestamp, decide,
     policy::{
         Approvals, Compromise, Day, Delay, Demand, Destination, Hours, LimitPer, Measure,
         OnCompromise, Policy, PolicyRule, Scope, Step, Tiers, Velocity, VelocityLimit,
@@ -47,7 +47,7 @@ fn requested(events: &[Event]) -> Requested {
     }
 }
 
-pub(crate) fn refused_by(events: &[Event], rule: Rule, id: &str) {
+pub(crate) fn refused_by(events: &[Event], rule: ErrorCode, id: &str) {
     let [_, Event::Transfer(TransferEvent::Refused(Refused { rule: refused_by, reason }))] = events
     else {
         panic!("{events:?}")
@@ -79,9 +79,9 @@ pub(crate) fn allowed_and_refused() -> TestLedger {
     ask(&mut ledger, 2, 1_000);
     ledger.approve(transfer_proposal(2), &[BEN, CAT]);
     ask(&mut ledger, 3, 1_000);
-    refused_by(&ask(&mut ledger, 4, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
     ledger.wait(DAY + 7_200);
-    refused_by(&ask(&mut ledger, 5, 1_000), Rule::Policy, "until-one");
+    refused_by(&ask(&mut ledger, 5, 1_000), ErrorCode::Policy, "until-one");
     ledger
 }
 
@@ -108,7 +108,7 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
 fn a_refusal_is_recorded_with_the_rule_that_refused() {
     let mut ledger =
         book_with_rules([a_day(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
-    refused_by(&ask(&mut ledger, 1, 1_000), Rule::Policy, "a-day (velocity): ");
+    refused_by(&ask(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
     // A refused request doesn't count.
@@ -132,7 +132,7 @@ fn the_amounts_tier_decides_the_quorum() {
     }
     ledger.approve(transfer_proposal(2), &[DAN]);
     assert_eq!(ledger.state.transfers[&transfer(2)].name(), "approved");
-    refused_by(&ask(&mut ledger, 3, 2_001), Rule::AmountTier, "amounts (tiers): ");
+    refused_by(&ask(&mut ledger, 3, 2_001), ErrorCode::AmountTier, "amounts (tiers): ");
 }
 
 #[test]
@@ -142,12 +142,12 @@ fn a_request_stops_counting_a_window_after_its_hour() {
     assert_eq!(ask(&mut ledger, 1, 1_000).len(), 3);
     ledger.wait(3_600);
     assert_eq!(ask(&mut ledger, 2, 1_000).len(), 3);
-    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
     ledger.now = first.plus_seconds(DAY + 3_599);
-    refused_by(&ask(&mut ledger, 4, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 4, 1_000), ErrorCode::Policy, "a-day");
     ledger.now = first.plus_seconds(DAY + 3_600);
     assert_eq!(ask(&mut ledger, 5, 1_000).len(), 3);
-    refused_by(&ask(&mut ledger, 6, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 6, 1_000), ErrorCode::Policy, "a-day");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         let mut ledger = book_with_rules([two_a_day()]);
         ask(&mut ledger, 1, 1_000);
         ask(&mut ledger, 2, 1_000);
-        refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+        refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
         end(&mut ledger);
         let name = ledger.state.transfers[&transfer(1)].name();
         assert_eq!(ask(&mut ledger, 4, 1_000).len(), 3, "end {n}: {name}");
@@ -197,7 +197,7 @@ fn a_confirmed_transfer_counts_for_the_whole_window() {
     ledger.execute(broadcast(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     ask(&mut ledger, 2, 1_000);
-    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 
 /// Only the server says which signed transaction has confirmed, so the payment counts in any case.
@@ -214,7 +214,7 @@ fn a_signed_payment_counts_even_if_it_is_reported_as_cancelled() {
     ledger.execute(stuck::sign(1, 2)).unwrap();
     ledger.execute(stuck::cancelled(1, 2, 800, Vec::new())).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "abandoned");
-    refused_by(&ask(&mut ledger, 3, 1_000), Rule::Policy, "a-day");
+    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn later_payments_do_not_count_against_an_earlier_one() {
 }
 
 /// How an officer changes the policy, and the rule by which signers then refuse.
-type Change<'a> = (&'a dyn Fn(&mut Policy), Rule);
+type Change<'a> = (&'a dyn Fn(&mut Policy), ErrorCode);
 
 #[test]
 fn signers_hold_approved_transfers_to_the_present_rules() {
@@ -247,10 +247,10 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
     let limits =
         |policy: &mut Policy| policy.rules.push(a_day(VelocityLimit::Count { transfers: 0 }));
     let changes: [Change; 4] = [
-        (&forbids, Rule::SignerPolicy),
-        (&waits, Rule::TimeLock),
-        (&three, Rule::SignerQuorum),
-        (&limits, Rule::SignerPolicy),
+        (&forbids, ErrorCode::SignerPolicy),
+        (&waits, ErrorCode::TimeLock),
+        (&three, ErrorCode::SignerQuorum),
+        (&limits, ErrorCode::SignerPolicy),
     ];
     for (change, rule) in changes {
         let mut ledger = book_with_rules([]);
@@ -270,7 +270,7 @@ fn a_longer_time_lock_counts_for_transfers_approved_before() {
     let command = tightened(&ledger, |policy| policy.rules.push(wait));
     ledger.execute(command).unwrap();
     ledger.wait(59);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::TimeLock);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TimeLock);
     ledger.wait(1);
     ledger.authorised(1, 1).unwrap();
 }
@@ -304,9 +304,9 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
             .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
             .unwrap()
     };
-    refused_by(&ask(&mut ledger, 1), Rule::DestinationAllowlist, "known (allowlist): ");
+    refused_by(&ask(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known (allowlist): ");
     ledger.now = Timestamp::from_micros(in_force.plus_seconds(3_600).micros() - 1);
-    refused_by(&ask(&mut ledger, 2), Rule::DestinationAllowlist, "known");
+    refused_by(&ask(&mut ledger, 2), ErrorCode::DestinationAllowlist, "known");
     ledger.now = in_force.plus_seconds(3_600);
     assert_eq!(ask(&mut ledger, 3).len(), 3);
     assert_eq!(self::ask(&mut ledger, 4, 1_000).len(), 3, "the old one never had to wait");
@@ -329,14 +329,14 @@ fn up_to_a_cent() -> PolicyRule {
 #[test]
 fn a_rule_about_values_refuses_without_a_current_price() {
     let mut ledger = book_with_rules([up_to_a_cent()]);
-    refused_by(&ask(&mut ledger, 1, 1_000), Rule::AmountTier, "small (tiers): there is no price");
+    refused_by(&ask(&mut ledger, 1, 1_000), ErrorCode::AmountTier, "small (tiers): there is no price");
     ledger.execute(quote(&ledger, 1)).unwrap();
     assert_eq!(
         requested(&ask(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,
         Amount::new(1)
     );
     ledger.wait(3_601);
-    refused_by(&ask(&mut ledger, 3, 1_000), Rule::AmountTier, "small (tiers): the price");
+    refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::AmountTier, "small (tiers): the price");
 }
 
 #[test]
@@ -346,7 +346,7 @@ fn a_new_price_changes_nothing_for_approved_transfers() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(10);
     ledger.execute(quote(&ledger, 100_000_000)).unwrap();
-    refused_by(&ask(&mut ledger, 2, 1_000), Rule::AmountTier, "small");
+    refused_by(&ask(&mut ledger, 2, 1_000), ErrorCode::AmountTier, "small");
     ledger.authorised(1, 1).unwrap();
 }
 

@@ -11,7 +11,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Command, Digest, KeyId, LogId, Rule,
+    Bytes, Command, Digest, KeyId, LogId, ErrorCode,
     charter::{PeopleChange, Role},
     check_programs,
     key::CeremonyPlan,
@@ -74,7 +74,7 @@ fn a_report_is_bound_to_its_signer_log_and_content() {
         ProgramReport { at: right.at.plus_seconds(1), ..right.clone() },
         ProgramReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {
-        ledger.refused(reach_first(wrong), Rule::ReportInvalid);
+        ledger.refused(reach_first(wrong), ErrorCode::ReportInvalid);
     }
     ledger.execute(reach_first(right)).unwrap();
 }
@@ -85,8 +85,8 @@ fn a_report_counts_only_within_a_minute() {
     let mut later = TestLedger::founded();
     later.wait(60);
     let early = reach(&ledger, 1);
-    ledger.refused(reach(&later, 1), Rule::ReportTime);
-    later.refused(early.clone(), Rule::ReportTime);
+    ledger.refused(reach(&later, 1), ErrorCode::ReportTime);
+    later.refused(early.clone(), ErrorCode::ReportTime);
     ledger.wait(59);
     ledger.execute(early).unwrap();
 }
@@ -96,9 +96,9 @@ fn an_older_report_does_not_undo_an_update() {
     let mut ledger = admitted();
     let older = reach(&ledger, 1);
     update_first(&mut ledger);
-    ledger.refused(older.clone(), Rule::ReportTime);
+    ledger.refused(older.clone(), ErrorCode::ReportTime);
     ledger.execute(Command::LoseSigner { signer: signer(1), reason: "gone".to_owned() }).unwrap();
-    ledger.refused(older, Rule::ReportTime);
+    ledger.refused(older, ErrorCode::ReportTime);
 }
 
 #[test]
@@ -106,17 +106,17 @@ fn a_signer_with_another_program_gets_no_new_work() {
     let mut ledger = admitted();
     update_first(&mut ledger);
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(ledger.attempt(1, 1), Rule::ProgramNotAdmitted);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::ProgramNotAdmitted);
 
     let proposal = proposal_id(9);
     let maker = MAKER;
     let expires_at = ledger.in_an_hour();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x777)), ..frost_plan() };
     let new_key = Command::RequestKey { proposal, plan, cosigners: Vec::new(), maker, expires_at };
-    ledger.refused(new_key, Rule::ProgramNotAdmitted);
+    ledger.refused(new_key, ErrorCode::ProgramNotAdmitted);
     let refresh = planned_change(&ledger.state, FROST_KEY, [].into(), None).unwrap();
     let refresh = Command::RequestKeyChange { proposal, change: refresh, maker, expires_at };
-    ledger.refused(refresh, Rule::ProgramNotAdmitted);
+    ledger.refused(refresh, ErrorCode::ProgramNotAdmitted);
 
     change(&mut ledger, 2, admit(&[OLD, NEW]));
     ledger.execute(ledger.attempt(1, 1)).unwrap();
@@ -135,7 +135,7 @@ fn a_silent_signer_counts_only_while_the_list_is_empty() {
     let mut ledger = TestLedger::founded();
     change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_programs(&ledger.state, [&signer(1)]).unwrap_err();
-    assert_eq!(refusal.rule, Rule::ProgramNotAdmitted);
+    assert_eq!(refusal.rule, ErrorCode::ProgramNotAdmitted);
     change(&mut ledger, 2, PeopleChange::ChangePrograms { programs: BTreeMap::new() });
     check_programs(&ledger.state, [&signer(1)]).unwrap();
 }

@@ -89,7 +89,7 @@ fn only_lightning_has_invoices() {
             unreachable!()
         };
         intent.request = Some(PaymentRequest { text: String::new(), id, expires_at: *expires_at });
-        ledger.refused(command, strongroom_domain::Rule::PaymentRequest);
+        ledger.refused(command, strongroom_domain::ErrorCode::PaymentRequest);
     }
 }
 

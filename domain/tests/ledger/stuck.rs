@@ -9,7 +9,7 @@ use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, Recorded, Refusal,
-    Rule, Spends, WalletId,
+    ErrorCode, Spends, WalletId,
     account::LedgerAccount,
     policy::{Demand, LimitPer, Velocity, VelocityLimit},
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap, Subject},
@@ -225,11 +225,11 @@ fn lapse(n: u8) -> Command {
 pub(crate) fn lapsed() -> TestLedger {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    ledger.refused(lapse(1), Rule::TransferState);
+    ledger.refused(lapse(1), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.refused(
         authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
-        Rule::AttemptState,
+        ErrorCode::AttemptState,
     );
     ledger.execute(lapse(1)).unwrap();
     ledger
@@ -248,7 +248,7 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     // Elsewhere a transaction stays valid.
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
-    ledger.refused(lapse(1), Rule::TransferState);
+    ledger.refused(lapse(1), ErrorCode::TransferState);
 }
 
 /// A stolen server hides each signature. Where payments expire within minutes, the limit of a day could then be used
@@ -278,7 +278,7 @@ fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     let others = ask(&ledger, 1, excluded(1, txid(9).to_string(), Vec::new()));
-    ledger.refused(others, Rule::TransferState);
+    ledger.refused(others, ErrorCode::TransferState);
 }
 
 #[test]
@@ -308,11 +308,11 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
-        ledger.refused(confirm_attempt(1, 2, None, 600, Vec::new()), Rule::AttemptState);
+        ledger.refused(confirm_attempt(1, 2, None, 600, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(sign(1, 2)).unwrap();
         // The other transaction's change doesn't exist.
         let other = change(1, 3 - winner, 7_000);
-        ledger.refused(confirm_attempt(1, winner, None, fee, other), Rule::WalletState);
+        ledger.refused(confirm_attempt(1, winner, None, fee, other), ErrorCode::WalletState);
         ledger.execute(confirm_attempt(1, winner, None, fee, change(1, winner, 7_000))).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
         assert_eq!(held(&ledger, LTC_WALLET), (1_800_000 - 1_000 - fee, 0));
@@ -325,7 +325,7 @@ fn a_payment_with_a_signed_attempt_never_fails() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
-    ledger.refused(ledger.fail(1), Rule::TransferState);
+    ledger.refused(ledger.fail(1), ErrorCode::TransferState);
     assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 2_000));
 }
 
@@ -334,13 +334,13 @@ fn only_its_quorum_can_raise_a_payments_fee_cap() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
-        ledger.refused(pay(&ledger, n, 2, 1_500), Rule::FeeCap);
+        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::FeeCap);
         // The cap must be higher than before, and the policy must allow it.
-        ledger.refused(ask(&ledger, n, raise(n, 1_000)), Rule::FeeCap);
-        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), Rule::FeeCap);
+        ledger.refused(ask(&ledger, n, raise(n, 1_000)), ErrorCode::FeeCap);
+        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), ErrorCode::FeeCap);
         ledger.execute(ask(&ledger, n, raise(n, 2_000))).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
-        ledger.refused(pay(&ledger, n, 2, 1_500), Rule::FeeCap);
+        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::FeeCap);
         assert_eq!(held(&ledger, wallet).1, 2_000);
         ledger.approve(proposal_id(n), &[BEN]);
         assert_eq!(held(&ledger, wallet).1, 3_000);
@@ -371,8 +371,8 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
         ledger.execute(sign(1, 1)).unwrap();
         // A child would spend other clients' change.
         let child = authorise_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
-        ledger.refused(child, Rule::AttemptState);
-        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), Rule::FeeCap);
+        ledger.refused(child, ErrorCode::AttemptState);
+        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::FeeCap);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
         assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
         ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
@@ -394,7 +394,7 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
     }
     let cancel =
         |ledger: &TestLedger, n| authorise_return(ledger, n, 2, ReturnPurpose::Cancellation, 400);
-    ledger.refused(cancel(&ledger, 1), Rule::AttemptState);
+    ledger.refused(cancel(&ledger, 1), ErrorCode::AttemptState);
     ledger.execute(cancel(&ledger, 2)).unwrap();
 }
 
@@ -407,7 +407,7 @@ fn an_uncovered_higher_fee_cap_is_refused_at_the_last_approval() {
     ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     let last = ledger.answer(proposal_id(1), BEN, strongroom_domain::statement::Answer::Approve);
-    ledger.refused(last, Rule::AccountOverdraw);
+    ledger.refused(last, ErrorCode::AccountOverdraw);
 }
 
 #[test]
@@ -416,14 +416,14 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
         let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
-        ledger.refused(cancel.clone(), Rule::TransferState);
+        ledger.refused(cancel.clone(), ErrorCode::TransferState);
         propose_and_approve(&mut ledger, 1, abandon(1));
-        ledger.refused(pay(&ledger, 1, 2, 900), Rule::TransferState);
+        ledger.refused(pay(&ledger, 1, 2, 900), ErrorCode::TransferState);
         ledger.execute(cancel).unwrap();
         assert_eq!(ledger.authorised(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
         let coins = if back > 0 { change(1, 2, back) } else { Vec::new() };
-        ledger.refused(cancelled(1, 1, 500, Vec::new()), Rule::AttemptState);
+        ledger.refused(cancelled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(cancelled(1, 2, 800, coins)).unwrap();
         assert_eq!(status(&ledger, 1), "abandoned");
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
@@ -440,7 +440,7 @@ fn an_abandoned_payment_that_confirms_first_is_paid_once() {
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
-    ledger.refused(cancelled(1, 2, 900, Vec::new()), Rule::TransferState);
+    ledger.refused(cancelled(1, 2, 900, Vec::new()), ErrorCode::TransferState);
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_450, 0));
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
@@ -450,7 +450,7 @@ fn an_abandoned_payment_that_confirms_first_is_paid_once() {
 fn a_payment_that_no_signer_has_heard_of_cannot_be_abandoned() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(ask(&ledger, 1, abandon(1)), Rule::TransferState);
+    ledger.refused(ask(&ledger, 1, abandon(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.execute(ask(&ledger, 1, abandon(1))).unwrap();
 }
@@ -460,7 +460,7 @@ fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
-    ledger.refused(ledger.fail(1), Rule::NonceGap);
+    ledger.refused(ledger.fail(1), ErrorCode::NonceGap);
     let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.execute(cancel.clone()).unwrap();
     assert_eq!(ledger.execute(cancel), Ok(vec![]), "a repeated step is no news");
@@ -479,7 +479,7 @@ fn signers_cancel_an_unsigned_payment_without_a_quorum() {
         ledger.start_signing(1, wallet, 1_000);
         ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
         assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
-        ledger.refused(ledger.fail(1), Rule::TransferState);
+        ledger.refused(ledger.fail(1), ErrorCode::TransferState);
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(cancelled(1, 2, 800, Vec::new())).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
@@ -493,7 +493,7 @@ fn a_nonce_that_nobody_waits_for_is_released() {
     ledger.execute(ledger.fail(1)).unwrap();
     ledger.start_signing(2, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 3, ETH_WALLET);
-    ledger.refused(ledger.fail(2), Rule::NonceGap);
+    ledger.refused(ledger.fail(2), ErrorCode::NonceGap);
 }
 
 #[test]
@@ -514,13 +514,13 @@ fn a_reorganised_payment_stays_held_until_its_chain_decides() {
         }
         // Its approvals are used up.
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
-        ledger.refused(ask(&ledger, 1, raise(1, 2_000)), Rule::TransferState);
+        ledger.refused(ask(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
         ledger.authorised(1, 1).unwrap_err();
         ledger.execute(confirm).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(settle(1)).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
-        ledger.refused(undo(1), Rule::TransferState);
+        ledger.refused(undo(1), ErrorCode::TransferState);
     }
 }
 
@@ -530,7 +530,7 @@ fn a_payments_change_is_added_only_once() {
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let coins = change(1, 1, 7_000);
     let twice = || confirm_attempt(1, 1, None, 450, [coins.clone(), coins.clone()].concat());
-    ledger.refused(twice(), Rule::WalletState);
+    ledger.refused(twice(), ErrorCode::WalletState);
     ledger.execute(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
     // A reorganisation removes the change while another transfer has it.
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
@@ -539,7 +539,7 @@ fn a_payments_change_is_added_only_once() {
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
     ledger.execute(undo(1)).unwrap();
-    ledger.refused(twice(), Rule::WalletState);
+    ledger.refused(twice(), ErrorCode::WalletState);
 }
 
 /// The higher fee is that of another attempt.
@@ -598,7 +598,7 @@ fn a_quorum_can_cancel_a_reorganised_payment() {
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
     ledger.execute(undo(1)).unwrap();
     let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
-    ledger.refused(cancel.clone(), Rule::TransferState);
+    ledger.refused(cancel.clone(), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.execute(cancel).unwrap();
     assert_eq!(ledger.authorised(1, 2), Ok(()));
@@ -618,7 +618,7 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
         excluded(1, "0x12".to_owned(), Vec::new()),
         excluded(3, txid(9).to_string(), Vec::new()),
     ] {
-        ledger.refused(ask(&ledger, 1, wrong), Rule::TransferState);
+        ledger.refused(ask(&ledger, 1, wrong), ErrorCode::TransferState);
     }
     ledger.execute(ask(&ledger, 1, foreign())).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
@@ -650,7 +650,7 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     for wrong in [Vec::new(), vec![other]] {
         ledger.refused(
             ask(&ledger, 1, excluded(1, txid(9).to_string(), wrong)),
-            Rule::WalletReserved,
+            ErrorCode::WalletReserved,
         );
     }
     propose_and_approve(&mut ledger, 1, excluded(1, txid(9).to_string(), lost));
@@ -680,10 +680,10 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     ledger
-        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000), Rule::FeeCap);
+        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000), ErrorCode::FeeCap);
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger
-        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001), Rule::FeeCap);
+        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001), ErrorCode::FeeCap);
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
     let authorised = ledger.audited.authorised(transfer(1), 2, ledger.now).unwrap();
     assert_eq!(authorised.cancellation_cap(), Amount::new(6_000), "signers accept that too");
@@ -719,7 +719,7 @@ fn an_abandonment_can_be_repeated_if_its_approval_expired() {
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.wait(7_200);
     let refusal = ledger.authorised(1, 2).unwrap_err();
-    assert_eq!(refusal.rule, Rule::SignerExpired);
+    assert_eq!(refusal.rule, ErrorCode::SignerExpired);
     let Refusal { rule, reason } = refusal;
     let refused = AttemptRefused { attempt: 2, signer: signer(4), rule, reason };
     ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();

@@ -10,7 +10,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, Digest, Rule, SubjectId, Timestamp,
+    Command, Digest, ErrorCode, SubjectId, Timestamp,
     charter::Signed,
     statement,
     subjects::{
@@ -75,7 +75,7 @@ fn a_day_of_the_journal_is_sealed_once_and_when_it_is_over() {
     let head = ledger.state.head;
     ledger.execute(sealed(ledger.now, ledger.now)).unwrap();
     assert_eq!(ledger.state.head, head, "a repetition has no effect");
-    ledger.refused(sealed(ledger.now, ledger.now.plus_seconds(1)), Rule::SubjectInvalid);
+    ledger.refused(sealed(ledger.now, ledger.now.plus_seconds(1)), ErrorCode::SubjectInvalid);
     ledger.wait(60);
     ledger.execute(sealed(ledger.now, ledger.now)).unwrap();
     assert_eq!(ledger.state.subjects.sealed(), Some((first, ledger.now, Digest([5; 32]))));
@@ -103,7 +103,7 @@ fn an_erased_case_is_never_in_the_log() {
     let mut ledger = book_with_compliance_server();
     ledger.refused(
         signed(erased(ledger.now, &[Purpose::Contact, Purpose::Case])),
-        Rule::SubjectInvalid,
+        ErrorCode::SubjectInvalid,
     );
 }
 
@@ -119,11 +119,11 @@ fn only_the_compliance_server_has_an_erasure_recorded() {
     let count = ledger.execute(newest.clone()).unwrap().len();
     assert_eq!((count, ledger.execute(newest)), (1, Ok(Vec::new())), "it is repeated");
     for at in [first, earlier] {
-        ledger.refused(signed(erased(at, &[Purpose::Identity])), Rule::SubjectInvalid);
+        ledger.refused(signed(erased(at, &[Purpose::Identity])), ErrorCode::SubjectInvalid);
     }
-    ledger.refused(signed(erased(ledger.now, &[])), Rule::SubjectInvalid);
+    ledger.refused(signed(erased(ledger.now, &[])), ErrorCode::SubjectInvalid);
     let unsigned = Command::RecordSubject(erased(ledger.now, &[Purpose::Contact]));
-    ledger.refused(unsigned, Rule::ClearanceInvalid);
+    ledger.refused(unsigned, ErrorCode::ClearanceInvalid);
     let later = ledger.now.plus_seconds(3_600);
-    ledger.refused(signed(destroyed(ledger.now, later)), Rule::SubjectInvalid);
+    ledger.refused(signed(destroyed(ledger.now, later)), ErrorCode::SubjectInvalid);
 }

@@ -4,7 +4,7 @@
 
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
-    Command, KeyId, Network, ProposalId, Refusal, Rule, SignerId, WalletId,
+    Command, KeyId, Network, ProposalId, Refusal, ErrorCode, SignerId, WalletId,
     charter::{CharterText, Link, SignerChange},
     key::{Joining, KeyChange},
     proposal::Subject,
@@ -52,7 +52,7 @@ fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
     assert_eq!(ledger.state.wallets[&WALLET].holding().unwrap().tier, Tier::Cold);
     let mut ledger = institution(&[1, 2], |_| ());
     let refused = wallet(&mut ledger, &[1, 3, 4], Tier::Cold).unwrap_err();
-    assert_eq!(refused.rule, Rule::WalletTier);
+    assert_eq!(refused.rule, ErrorCode::WalletTier);
     assert!(refused.reason.contains("2 of 3 participants are connected"), "{refused}");
     ledger.execute(create(WALLET, KEY, Tier::Warm)).unwrap();
 }
@@ -62,7 +62,7 @@ fn another_hot_wallet_cannot_make_a_warm_one_hot() {
     let mut ledger = institution(&[], |_| ());
     wallet(&mut ledger, &[1, 2, 4], Tier::Warm).unwrap();
     ledger.make_key(frost_plan(), 0x90);
-    ledger.refused(create(LTC_WALLET, FROST_KEY, Tier::Hot), Rule::WalletTier);
+    ledger.refused(create(LTC_WALLET, FROST_KEY, Tier::Hot), ErrorCode::WalletTier);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();
 }
 
@@ -82,7 +82,7 @@ fn new_holders_of_a_key_cannot_make_a_warm_wallet_hot() {
     let maker = MAKER;
     let expires_at = ledger.in_an_hour();
     let change = Command::RequestKeyChange { proposal, change, maker, expires_at };
-    ledger.refused(change, Rule::WalletTier);
+    ledger.refused(change, ErrorCode::WalletTier);
 }
 
 /// There only signers' clocks keep a payment from being made twice.
@@ -98,7 +98,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
         let tier = Tier::Hot;
         Command::CreateWallet { wallet, network, key, tier, person: MAKER }
     };
-    ledger.refused(on(Network::TRON_NILE), Rule::WalletTier);
+    ledger.refused(on(Network::TRON_NILE), ErrorCode::WalletTier);
     ledger.execute(on(Network::ETHEREUM_DEV)).unwrap();
 }
 
@@ -111,7 +111,7 @@ fn an_offline_signer_holds_only_keys_that_sign_in_one_visit() {
     let plan = frost_plan();
     let cosigners = Vec::new();
     let request = Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
-    ledger.refused(request, Rule::CeremonyPlan);
+    ledger.refused(request, ErrorCode::CeremonyPlan);
 }
 
 /// Offline signers would derive the same keys for both, so both wallets would have the same addresses.
@@ -121,7 +121,7 @@ fn a_multisig_key_whose_id_ends_like_another_ones_is_refused() {
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
     let alike = KeyId(Uuid::from_u128(KEY.0.as_u128() | (1 << 40)));
     let plan = multisig_plan(alike, &signers(&[1, 2, 3]));
-    ledger.refused(ledger.ask_multisig(plan, 0, proposal_id(2)), Rule::IdTaken);
+    ledger.refused(ledger.ask_multisig(plan, 0, proposal_id(2)), ErrorCode::IdTaken);
 }
 
 /// Offline signers are no witnesses, so the others must cosign more.
@@ -133,7 +133,7 @@ fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
         plan
     };
     let mut ledger = institution(&[1, 2], |charter| charter.witnessing.outside.clear());
-    ledger.refused(ledger.ask_multisig(plan(), 0, proposal_id(1)), Rule::CeremonyPlan);
+    ledger.refused(ledger.ask_multisig(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
     let mut ledger = institution(&[1, 2], |_| ());
     ledger.execute(ledger.ask_multisig(plan(), 0, proposal_id(1))).unwrap();
     let standing = ledger.state.charter.in_force().unwrap();
@@ -148,7 +148,7 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
-    for (enrolment, rule) in [(connected, Rule::SignerState), (renamed, Rule::CharterInvalid)] {
+    for (enrolment, rule) in [(connected, ErrorCode::SignerState), (renamed, ErrorCode::CharterInvalid)] {
         let subject = Subject::Signers(SignerChange::Enrol(enrolment));
         let proposal = proposal_id(1);
         let maker = MAKER;

@@ -11,7 +11,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, Event, MAX_TOGETHER, PersonId, ProposalId, Rule,
+    Command, Event, MAX_TOGETHER, PersonId, ProposalId, ErrorCode,
     approval_key::Evidence,
     charter::PeopleChange,
     proposal::{ProposalEvent, Subject},
@@ -84,7 +84,7 @@ fn approve(
     counted
 }
 
-fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: PersonId) -> Rule {
+fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: PersonId) -> ErrorCode {
     why_left_out(&ledger.state, proposal, approver, ledger.now).rule
 }
 
@@ -105,7 +105,7 @@ fn signers_sign_what_lists_have_approved() {
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     assert_eq!(ledger.authorised(2, 1), Ok(()));
     governance::change(&mut ledger, 2, PeopleChange::Remove { person: BEN });
-    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, Rule::SignerQuorum);
+    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::SignerQuorum);
 }
 
 #[test]
@@ -145,18 +145,18 @@ fn a_signature_counts_only_for_its_own_list() {
     let [first, second, third] = proposals[..] else { panic!() };
     let text = statement_together(&ledger.state, &[first, second], ANN).unwrap();
     for other in [&[first][..], &[second, first], &[first, third], &proposals] {
-        ledger.refused(signed_over(&text, other, ANN), Rule::ApprovalSignature);
+        ledger.refused(signed_over(&text, other, ANN), ErrorCode::ApprovalSignature);
     }
-    ledger.refused(signed_over(&text, &[first, second], BEN), Rule::ApprovalSignature);
+    ledger.refused(signed_over(&text, &[first, second], BEN), ErrorCode::ApprovalSignature);
     let alone = ledger.statement(first, ANN, Answer::Approve);
-    ledger.refused(signed_over(&alone, &[first], ANN), Rule::ApprovalSignature);
+    ledger.refused(signed_over(&alone, &[first], ANN), ErrorCode::ApprovalSignature);
     let Command::ApproveTogether { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
     else {
         panic!()
     };
     let answer = Answer::Approve;
     let single = Command::AnswerProposal { proposal: first, answer, approver, key, evidence };
-    ledger.refused(single, Rule::ApprovalSignature);
+    ledger.refused(single, ErrorCode::ApprovalSignature);
 }
 
 #[test]
@@ -169,13 +169,13 @@ fn a_list_cannot_be_altered() {
 fn a_list_has_1_to_100_different_payments() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1; MAX_TOGETHER + 1]);
-    ledger.refused(approval(&ledger, &[], ANN), Rule::CountLimit);
-    ledger.refused(approval(&ledger, &proposals, ANN), Rule::CountLimit);
-    ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), Rule::AlreadyAnswered);
+    ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);
+    ledger.refused(approval(&ledger, &proposals, ANN), ErrorCode::CountLimit);
+    ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), ErrorCode::AlreadyAnswered);
     let removal = Subject::People(PeopleChange::Remove { person: DAN });
     ledger.execute(governance::propose(&ledger, 2, removal)).unwrap();
     let with_removal = [proposals[0], governance::proposal_id(2)];
-    ledger.refused(approval(&ledger, &with_removal, ANN), Rule::ProposalKind);
+    ledger.refused(approval(&ledger, &with_removal, ANN), ErrorCode::ProposalKind);
     assert_eq!(approve(&mut ledger, &proposals[1..], ANN).len(), MAX_TOGETHER);
 }
 
@@ -194,9 +194,9 @@ fn approvals_that_cannot_count_stop_no_others() {
     ledger.execute(ledger.answer(proposals[2], ANN, Answer::Decline)).unwrap();
     assert_eq!(approval(&ledger, &proposals, ANN), signed_before, "the text has changed");
     assert_eq!(approve(&mut ledger, &proposals, ANN), [proposals[3]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], ANN), Rule::ProposalNotOpen);
-    assert_eq!(left_out_by(&ledger, proposals[2], ANN), Rule::AlreadyAnswered);
-    assert_eq!(left_out_by(&ledger, proposals[4], ANN), Rule::MakerChecker);
+    assert_eq!(left_out_by(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);
+    assert_eq!(left_out_by(&ledger, proposals[2], ANN), ErrorCode::AlreadyAnswered);
+    assert_eq!(left_out_by(&ledger, proposals[4], ANN), ErrorCode::MakerChecker);
     assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a list counts only once");
     ledger.wait(3_600);
     assert_eq!(approve(&mut ledger, &proposals, DAN), []);
@@ -209,7 +209,7 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
     let command = approval(&ledger, &proposals, ANN);
     ledger.execute(Command::CancelProposal { proposal: proposals[1], person: MAKER }).unwrap();
     let refusal = ledger.execute(command).unwrap_err();
-    assert_eq!(refusal.rule, Rule::ProposalNotOpen);
+    assert_eq!(refusal.rule, ErrorCode::ProposalNotOpen);
     assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");
     assert_eq!(approve(&mut ledger, &proposals[..1], ANN), proposals[..1]);
 }
@@ -221,7 +221,7 @@ fn bookings_of_a_list_must_fit_the_balance_together() {
     let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
     assert_eq!(approve(&mut ledger, &proposals, ANN), proposals);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::AccountOverdraw);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::AccountOverdraw);
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn bookings_of_a_list_must_fit_a_velocity_limit_together() {
     let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::Policy);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::Policy);
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn two_bookings_of_a_list_do_not_cover_one_shortfall() {
     let proposals = ["a", "b"].map(|reference| bookings::open(&mut ledger, &back(reference)));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), Rule::BookingInvalid);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::BookingInvalid);
     assert_eq!(approve(&mut ledger, &proposals[1..], BEN), proposals[1..]);
     assert!(ledger.state.owing.is_empty());
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Asset, ClientId, Command, DepositId, FreezeId, Intent,
-    ProposalId, Rule, Sums, Token,
+    ProposalId, ErrorCode, Sums, Token,
     account::LedgerAccount,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
@@ -120,7 +120,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
     let another = Command::OpenAccount { account, client, asset: usdc(), person: MAKER };
-    ledger.refused(another, Rule::AccountState);
+    ledger.refused(another, ErrorCode::AccountState);
 }
 
 /// Otherwise a hostile server could credit a token's base units as wei.
@@ -131,14 +131,14 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let client = INSTITUTION;
     ledger.refused(
         Command::OpenAccount { account, client, asset: ETH, person: MAKER },
-        Rule::AccountState,
+        ErrorCode::AccountState,
     );
 }
 
 #[test]
 fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
     let (deposit, seen) = arrived(9, 1_000);
-    TestLedger::funded().refused(Command::SeeDeposit { deposit, seen }, Rule::TokenUnknown);
+    TestLedger::funded().refused(Command::SeeDeposit { deposit, seen }, ErrorCode::TokenUnknown);
 }
 
 /// Each account pays in its own asset.
@@ -177,16 +177,16 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
     let with_fees_from = |fees_from| move |intent| Intent { fees_from, ..intent };
     for wrong in [account, claim()] {
-        ledger.refused(pay(&ledger, 1, with_fees_from(wrong)), Rule::FeesFrom);
+        ledger.refused(pay(&ledger, 1, with_fees_from(wrong)), ErrorCode::FeesFrom);
     }
     // This account may, but it has nothing yet.
-    ledger.refused(pay(&ledger, 1, with_fees_from(GAS)), Rule::AccountOverdraw);
+    ledger.refused(pay(&ledger, 1, with_fees_from(GAS)), ErrorCode::AccountOverdraw);
     ledger.execute(pay(&ledger, 1, with_fees_from(ETH_ACCOUNT))).unwrap();
     let own = ledger.request(2, ETH_WALLET, 1_000);
     let Command::RequestTransfer { intent, proposal, maker, expires_at } = own else { panic!() };
     let intent = Intent { fees_from: GAS, ..intent };
     let other = Command::RequestTransfer { intent, proposal, maker, expires_at };
-    ledger.refused(other, Rule::FeesFrom);
+    ledger.refused(other, ErrorCode::FeesFrom);
 }
 
 #[test]
@@ -195,12 +195,12 @@ fn a_frozen_client_pays_no_fees_for_others() {
     admit(&mut ledger, "treasury");
     receive(&mut ledger, 9, 1_000);
     let by_gas = |intent| Intent { fees_from: GAS, ..intent };
-    ledger.refused(pay(&ledger, 1, by_gas), Rule::AccountOverdraw);
+    ledger.refused(pay(&ledger, 1, by_gas), ErrorCode::AccountOverdraw);
     let scope = FreezeScope::Client(INSTITUTION);
     let reason = "a report of theft".to_owned();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
-    ledger.refused(pay(&ledger, 1, by_gas), Rule::Frozen);
+    ledger.refused(pay(&ledger, 1, by_gas), ErrorCode::Frozen);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
 }
 
@@ -210,9 +210,9 @@ fn a_token_is_not_paid_to_its_own_contract() {
     let mut ledger = admitting();
     receive(&mut ledger, 9, 1_000);
     let to_contract = |intent| Intent { destination: address(&CONTRACT.to_lowercase()), ..intent };
-    ledger.refused(pay(&ledger, 1, to_contract), Rule::DestinationRejects);
+    ledger.refused(pay(&ledger, 1, to_contract), ErrorCode::DestinationRejects);
     let includes = |intent| Intent { includes_fee: true, ..intent };
-    ledger.refused(pay(&ledger, 1, includes), Rule::AmountInvalid);
+    ledger.refused(pay(&ledger, 1, includes), ErrorCode::AmountInvalid);
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn signers_refuse_a_token_that_was_closed_since() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         policy.tokens.0.get_mut(&usdc()).unwrap().closed = true;
     });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::SignerPolicy);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
     assert_eq!(has(&ledger, claim()).0, 1_005, "what arrives is still the client's");
 }
@@ -252,7 +252,7 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     let (deposit, seen) = arrived(10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    ledger.refused(credit, Rule::DifferenceState);
+    ledger.refused(credit, ErrorCode::DifferenceState);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    AccountId, Address, Command, DepositId, Digest, Rule,
+    AccountId, Address, Command, DepositId, Digest, ErrorCode,
     clearance::{About, Answered, Check, Proof, Verdict},
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, WithheldOutcome},
@@ -55,7 +55,7 @@ fn returned() -> (TestLedger, DepositId) {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.refused(withhold(&ledger, 2, deposit, SENDER), Rule::DepositState);
+    ledger.refused(withhold(&ledger, 2, deposit, SENDER), ErrorCode::DepositState);
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(2), &[ANN, BEN]);
@@ -85,11 +85,11 @@ fn a_withheld_deposit_can_only_go_where_officers_said() {
     let (mut ledger, deposit) = returned();
     let held = ledger.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
-    ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), Rule::AccountRestricted);
+    ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), ErrorCode::AccountRestricted);
     // The sender's institution has confirmed another address since.
     ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
-    ledger.refused(pay(&ledger, deposit, address(SENDER)), Rule::AccountRestricted);
+    ledger.refused(pay(&ledger, deposit, address(SENDER)), ErrorCode::AccountRestricted);
     ledger.execute(withhold(&ledger, 4, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
@@ -102,7 +102,7 @@ fn a_withheld_deposit_takes_no_part_in_bookings() {
     let withheld = AccountId::withheld(deposit);
     for (from, to) in [(withheld, LTC_ACCOUNT), (LTC_ACCOUNT, withheld)] {
         let booking = bookings::between("trades", from, to, 1_000);
-        bookings::refused(&mut ledger, &booking, Rule::AccountRestricted);
+        bookings::refused(&mut ledger, &booking, ErrorCode::AccountRestricted);
     }
 }
 
@@ -112,7 +112,7 @@ fn a_payment_of_a_withheld_deposit_ends_if_it_is_redirected() {
     let (mut ledger, deposit) = returned();
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
     let refuse = Command::RefuseTransfer { transfer: transfer(1) };
-    ledger.refused(refuse.clone(), Rule::TransferState);
+    ledger.refused(refuse.clone(), ErrorCode::TransferState);
     ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.execute(refuse).unwrap();
@@ -132,9 +132,9 @@ fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
     assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
     ledger.execute(withhold(&ledger, 4, first, "rltc1qother")).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
-    ledger.refused(pay(&ledger, first, address("rltc1qother")), Rule::AccountRestricted);
+    ledger.refused(pay(&ledger, first, address("rltc1qother")), ErrorCode::AccountRestricted);
     ledger.approve(proposal_id(4), &[CAT]);
-    ledger.refused(pay(&ledger, first, address(SENDER)), Rule::AccountRestricted);
+    ledger.refused(pay(&ledger, first, address(SENDER)), ErrorCode::AccountRestricted);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
     };
     ask_to_hold(&mut ledger, 2, native).unwrap();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().rule, Rule::DepositState);
+    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().rule, ErrorCode::DepositState);
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
         Counterparty { tls_key: Digest([8; 32]), ..other },
     ] {
         let subject = Subject::AdmitCounterparty(wrong);
-        ledger.clone().refused(ask_by_compliance(&ledger, 5, subject), Rule::CounterpartyInvalid);
+        ledger.clone().refused(ask_by_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
     }
     let counterparties = &ledger.state.counterparties;
     assert_eq!(counterparties.of_key(&right.tls_key, ledger.now), Some(&right));
@@ -232,10 +232,10 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     let at = ledger.now;
     let proof =
         || Some(Proof::Message { at, nonce: Uuid::from_u128(1), signature: "H3…".to_owned() });
-    ledger.refused(own(&ledger, None), Rule::ClearanceInvalid);
+    ledger.refused(own(&ledger, None), ErrorCode::ClearanceInvalid);
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);
-    ledger.refused(own(&ledger, proof()), Rule::ClearanceInvalid);
+    ledger.refused(own(&ledger, proof()), ErrorCode::ClearanceInvalid);
     let text = statement::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);
 }

@@ -14,7 +14,7 @@ use crate::{
 use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, Intent, KeyId,
-    Network, ProposalId, Rule, Spends, TransferId, WalletId,
+    Network, ProposalId, ErrorCode, Spends, TransferId, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     observation::ChainFact,
@@ -185,11 +185,11 @@ fn a_token_gets_gas_once_for_each_deposit() {
             ..first.clone()
         },
     ] {
-        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
     }
     carry_out(&mut ledger, 1, first.clone());
     assert_eq!(at(&ledger, CLIENT_AT).of(ETH).free(), Amount::new(500));
-    ledger.refused(Command::RequestMove(first), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(first), ErrorCode::InternalMove);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
     assert_eq!(at(&ledger, AddressPath::OWN).of(tokens::usdc()).free(), Amount::new(1_000));
@@ -223,12 +223,12 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
         ..usual
     };
     let see = Command::SeeDeposit { deposit, seen };
-    ledger.refused(see.clone(), Rule::InternalMove);
+    ledger.refused(see.clone(), ErrorCode::InternalMove);
     forget(&mut ledger);
-    ledger.refused(see.clone(), Rule::InternalMove);
+    ledger.refused(see.clone(), ErrorCode::InternalMove);
     coins(&mut ledger, 3, 50_000);
     assert!(ledger.state.moved.is_empty());
-    ledger.refused(see, Rule::DepositState);
+    ledger.refused(see, ErrorCode::DepositState);
 }
 
 /// Otherwise a server that invents deposits could scatter the wallet's coins over clients' addresses.
@@ -243,7 +243,7 @@ fn gas_for_clients_addresses_counts_towards_the_days_budget() {
     }
     let deposit = usdc(&mut ledger, 4, 1_000);
     let third = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);
-    ledger.refused(Command::RequestMove(third), Rule::Budget);
+    ledger.refused(Command::RequestMove(third), ErrorCode::Budget);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
         requested(transfer(1), tokens::usdc(), 99, 500),
         requested(transfer(1), ETH, 20_999, 1_000),
     ] {
-        ledger.refused(Command::RequestMove(worthless), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(worthless), ErrorCode::InternalMove);
     }
 }
 
@@ -265,13 +265,13 @@ fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
     let collect = |n, fee_cap| Command::RequestMove(requested(transfer(n), ETH, 30_000, fee_cap));
-    ledger.refused(collect(1, 1_001), Rule::InternalMove);
+    ledger.refused(collect(1, 1_001), ErrorCode::InternalMove);
     for n in 1..=2 {
         ledger.execute(collect(n, 1_000)).unwrap();
     }
-    ledger.refused(collect(3, 1), Rule::Budget);
+    ledger.refused(collect(3, 1), ErrorCode::Budget);
     ledger.wait(86_400);
-    ledger.refused(collect(3, 1), Rule::Budget);
+    ledger.refused(collect(3, 1), ErrorCode::Budget);
     ledger.execute(fail(1)).unwrap();
     ledger.execute(collect(3, 1_000)).unwrap();
 }
@@ -293,7 +293,7 @@ fn a_false_reorganisation_does_not_renew_the_budget() {
         AttemptAuthorised { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
     let cancel = Command::AuthoriseReturn { transfer: transfer(3), returned };
-    ledger.refused(cancel.clone(), Rule::Budget);
+    ledger.refused(cancel.clone(), ErrorCode::Budget);
     ledger.wait(86_400);
     ledger.execute(cancel).unwrap();
     // The cancellation counts on its own day.
@@ -327,7 +327,7 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         internal(&|internal| internal.to = ETH_WALLET),
         internal(&|internal| internal.rotation = Some(transfer_proposal(1))),
     ] {
-        ledger.refused(Command::RequestMove(wrong), Rule::InternalMove);
+        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
     }
     ledger.execute(Command::RequestMove(right)).unwrap();
 }
@@ -346,7 +346,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         policy.upkeep.get_mut(&ETH.network()).unwrap().cap = Amount::new(999);
     });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, Rule::InternalMove);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
 }
 
 /// The chain loses the deposit and then the move, and confirms both again.
@@ -387,7 +387,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let internal =
         Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
     let joined = MoveRequested { intent, internal };
-    ledger.refused(Command::RequestMove(joined.clone()), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(joined.clone()), ErrorCode::InternalMove);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let cap = Amount::new(1_000);
         let per_day = Amount::new(2_000);
@@ -395,7 +395,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     });
     let mut to_client = joined.clone();
     to_client.intent.destination = ltc_address();
-    ledger.refused(Command::RequestMove(to_client), Rule::InternalMove);
+    ledger.refused(Command::RequestMove(to_client), ErrorCode::InternalMove);
     ledger.execute(Command::RequestMove(joined)).unwrap();
     let spends = Spends::Utxos(free(&ledger).into_keys().collect());
     let transfer = transfer(1);
@@ -427,7 +427,7 @@ fn an_internal_transfer_fails_only_with_observers() {
     coins(&mut ledger, 2, 50_000);
     let mut ledger = with_observers(ledger);
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
-    ledger.refused(fail_on_chain(1, 1), Rule::ObserversMissing);
+    ledger.refused(fail_on_chain(1, 1), ErrorCode::ObserversMissing);
     agree(&mut ledger, ChainFact::Unpaid { transfer: transfer(1), attempt: 1 }, &[FIRST, SECOND]);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
 }

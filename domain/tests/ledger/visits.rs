@@ -11,7 +11,7 @@ use crate::{
     tiers::{WALLET, institution, wallet},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, Refusal, Rule,
+    Bytes, Command, Digest, Refusal, ErrorCode,
     charter::Role,
     proposal::ReleaseSigner,
     protocol::{Order, Reply},
@@ -22,7 +22,7 @@ use strongroom_domain::{
 
 fn visited(ledger: &TestLedger, number: u32) -> Visited {
     let order = Order::SignAlone { transfer: transfer(1), attempt: 1 };
-    let refusal = Refusal::new(Rule::CustodianRefused, "nobody knows this payment");
+    let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
     signed(Visited {
         signer: signer(1),
         number,
@@ -58,13 +58,13 @@ fn the_same_answers_are_recorded_once_and_older_ones_never() {
     ledger.wait(60);
     let mut other = first.clone();
     other.at = ledger.now;
-    ledger.refused(Command::RecordVisit(signed(other)), Rule::VisitInvalid);
+    ledger.refused(Command::RecordVisit(signed(other)), ErrorCode::VisitInvalid);
     // The answers of visit 2 got lost.
     let third = visited(&ledger, 3);
     ledger.execute(Command::RecordVisit(third)).unwrap();
     let lost = visited(&ledger, 2);
-    ledger.refused(Command::RecordVisit(lost), Rule::VisitInvalid);
-    ledger.refused(Command::RecordVisit(first), Rule::VisitInvalid);
+    ledger.refused(Command::RecordVisit(lost), ErrorCode::VisitInvalid);
+    ledger.refused(Command::RecordVisit(first), ErrorCode::VisitInvalid);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn only_an_offline_signer_with_two_custodians_has_visits() {
     let alone = signed(Visited { custodians: [CAT].into(), ..right.clone() });
     let unsigned = Visited { custodians: [ANN, BEN].into(), ..right.clone() };
     for wrong in [connected, alone, unsigned] {
-        ledger.refused(Command::RecordVisit(wrong), Rule::VisitInvalid);
+        ledger.refused(Command::RecordVisit(wrong), ErrorCode::VisitInvalid);
     }
     ledger.execute(Command::RecordVisit(right)).unwrap();
 }

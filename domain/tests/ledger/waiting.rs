@@ -2,7 +2,7 @@
 
 use crate::{commands::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Rule,
+    Amount, ErrorCode,
     proposal::{ProposedTransfer, Subject, Unusual},
 };
 
@@ -12,9 +12,9 @@ const LARGE: u128 = WAITS_ABOVE + 1;
 fn a_transfer_is_not_built_before_its_time_lock_ends() {
     let mut ledger = TestLedger::with_officers();
     ledger.approve_transfer(1, LTC_WALLET, LARGE);
-    ledger.refused(ledger.attempt(1, 1), Rule::TimeLock);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TimeLock);
     ledger.wait(WAITS_S - 1);
-    ledger.refused(ledger.attempt(1, 1), Rule::TimeLock);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TimeLock);
     ledger.wait(1);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.authorised(1, 1).unwrap();
@@ -35,7 +35,7 @@ fn the_time_lock_begins_with_the_approval() {
     ledger.execute(request).unwrap();
     ledger.wait(WAITS_S);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-    ledger.refused(ledger.attempt(1, 1), Rule::TimeLock);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::TimeLock);
     ledger.wait(WAITS_S);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
@@ -50,7 +50,7 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     let early = approved_at.plus_seconds(WAITS_S - 1);
     let refusal = ledger.audited.authorised(transfer(1), 1, early).map(drop).unwrap_err();
-    assert_eq!(refusal.rule, Rule::TimeLock);
+    assert_eq!(refusal.rule, ErrorCode::TimeLock);
     ledger.audited.authorised(transfer(1), 1, ledger.now).unwrap();
 }
 

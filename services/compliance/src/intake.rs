@@ -26,7 +26,7 @@ use strongroom_api::{
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, PersonId, Refusal, Rule, SubjectId, TransferId, charter::Role,
+    ClientId, Digest, PersonId, Refusal, ErrorCode, SubjectId, TransferId, charter::Role,
     clearance::About, subjects::Purpose,
 };
 use strongroom_service::clock;
@@ -122,7 +122,7 @@ fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     let reason = format!("the machine needs the role initiator, and no scopes or `{operation}`");
-    Err(Refusal::new(Rule::RoleMissing, reason))
+    Err(Refusal::new(ErrorCode::RoleMissing, reason))
 }
 
 fn stored_already(command: &str) -> Failure {
@@ -130,7 +130,7 @@ fn stored_already(command: &str) -> Failure {
         "something is stored about this already, and a machine can't change it: ask a compliance \
          officer to use `strongroom-compliance {command}`"
     );
-    Refusal::new(Rule::SubjectInvalid, reason).into()
+    Refusal::new(ErrorCode::SubjectInvalid, reason).into()
 }
 
 impl Intake {
@@ -202,7 +202,7 @@ impl Intake {
         }
         if let Some(since) = self.custody.read(|state| left_at(state, client)) {
             let reason = format!("client {client} left at {since}");
-            return Err(Refusal::new(Rule::ClientInactive, reason).into());
+            return Err(Refusal::new(ErrorCode::ClientInactive, reason).into());
         }
         Ok(())
     }
@@ -264,7 +264,7 @@ impl Intake {
         let purpose = record.head.purpose;
         if self.custody.read(|state| state.subjects.erased_at(subject, purpose).is_some()) {
             let reason = "this data was erased, and only a compliance officer can store it again";
-            return Err(Refusal::new(Rule::SubjectInvalid, reason).into());
+            return Err(Refusal::new(ErrorCode::SubjectInvalid, reason).into());
         }
         record.head.machine = Some(machine);
         // The journal comes first, so that a crash hides nothing.

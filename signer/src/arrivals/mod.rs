@@ -18,7 +18,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Address, Event, Network, ProposalId, RecordedEvent, Refusal, Rule, SignerId, State, Stream,
+    Address, Event, Network, ProposalId, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
     Timestamp, TransferId, as_list,
     charter::{CharterEvent, PolicyChanged, SignerChange},
     policy::MAX_WAIT_S,
@@ -396,7 +396,7 @@ fn check_waited(
         return Ok(());
     }
     let reason = format!("this signer received {what} late, so the waiting time ends at {ends_at}");
-    Err(Refusal::new(Rule::TimeLock, reason))
+    Err(Refusal::new(ErrorCode::TimeLock, reason))
 }
 
 /// The delay of a policy that a proposal asks for, or 0 for other proposals.

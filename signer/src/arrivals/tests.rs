@@ -70,7 +70,7 @@ fn a_wait_continues_after_a_restart() {
     let mut lost = Arrivals::default().recall(KnownArrivals::default());
     start_wait(&mut lost, PAYMENT_WAIT, 4_000);
     let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.rule);
-    assert_eq!(refused, Err(Rule::TimeLock));
+    assert_eq!(refused, Err(ErrorCode::TimeLock));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_late_destination_cools_off_from_its_arrival() {
             .require_cooled(network, address, 3_600, at(seconds))
             .map_err(|refusal| refusal.rule)
     };
-    assert_eq!(cooled(&arrivals, &address, 8_599), Err(Rule::TimeLock));
+    assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));
     assert_eq!(cooled(&arrivals, &other, 5_000), Ok(()));
     assert!(arrivals.prove(Mark { position: 7, arrived_by: at(30) }));

@@ -3,7 +3,7 @@
 //! doesn't wait for the log, which the server writes.
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{KeyId, Refusal, Rule, SignerId};
+use strongroom_domain::{KeyId, Refusal, ErrorCode, SignerId};
 
 use super::{Consumptions, Record};
 use crate::journal::JournalError;
@@ -43,7 +43,7 @@ impl Consumptions {
                     "this signer caught holder {holder} cheating with the shares of epoch {epoch} \
                      of key {key}: change the key's shares first"
                 );
-                Err(Refusal::new(Rule::SignerQuarantined, reason))
+                Err(Refusal::new(ErrorCode::SignerQuarantined, reason))
             }
         }
     }

@@ -17,7 +17,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::Exclusion;
 use strongroom_domain::{
-    Bytes, Digest, Head, Refusal, Rule, Timestamp, TransferId, charter::LogResumed,
+    Bytes, Digest, Head, Refusal, ErrorCode, Timestamp, TransferId, charter::LogResumed,
     protocol::SignedHead, wallet::SingleUse,
 };
 
@@ -379,7 +379,7 @@ impl Consumptions {
         if !cancels && consumed.transfers().any(|id| remembered.abstained.contains(&id)) {
             let reason = "this signer has promised not to sign a payment of this transfer: it only \
                            signs a cancellation";
-            return Err(Refusal::new(Rule::SignerAttemptConsumed, reason));
+            return Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason));
         }
         let is_acknowledged = remembered.acknowledged.position >= head.position;
         let earlier = consumed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
@@ -470,7 +470,7 @@ impl Consumptions {
             let mut remembered = self.lock();
             if remembered.by_transfer.get(&transfer).is_some_and(|kept| !kept.is_empty()) {
                 let reason = "an attempt of the transfer was consumed, so a signature may exist";
-                return Err(Refusal::new(Rule::SignerAttemptConsumed, reason).into());
+                return Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason).into());
             }
             // Inserted before it is on disk, so that parallel orders see it.
             remembered.abstained.insert(transfer);

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use strongroom_domain::{
-    Bytes, Digest, Head, KeyId, Position, Rule, SignerId, Timestamp, TransferId, wallet::SingleUse,
+    Bytes, Digest, Head, KeyId, Position, ErrorCode, SignerId, Timestamp, TransferId, wallet::SingleUse,
 };
 use uuid::Uuid;
 
@@ -43,7 +43,7 @@ fn consume(at: &Consumptions, consumed: &Consumed, position: u64) {
     at.make_durable(noted).unwrap();
 }
 
-fn refusal(at: &Consumptions, consumed: &Consumed) -> Rule {
+fn refusal(at: &Consumptions, consumed: &Consumed) -> ErrorCode {
     at.note(consumed.clone(), false, head(9), NOW).err().unwrap().rule
 }
 
@@ -52,7 +52,7 @@ fn only_an_attempt_that_excludes_the_consumed_one_is_allowed() {
     let (_folder, path) = journal();
     let consumptions = open(&path);
     consume(&consumptions, &attempt(1, 1, 7, 10), 3);
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
     // The same account nonce, so the chain accepts only one of the two.
     consume(&consumptions, &attempt(1, 2, 7, 20), 4);
     // Another transfer is not affected.
@@ -60,7 +60,7 @@ fn only_an_attempt_that_excludes_the_consumed_one_is_allowed() {
     drop(consumptions);
     let consumptions = open(&path);
     assert_eq!(consumptions.acknowledged(), head(5));
-    assert_eq!(refusal(&consumptions, &attempt(1, 3, 8, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 3, 8, 10)), ErrorCode::SignerAttemptConsumed);
     consume(&consumptions, &attempt(1, 1, 7, 10), 5);
 }
 
@@ -76,7 +76,7 @@ fn an_unrelated_attempt_waits_until_the_consumed_one_expires() {
     consume(&open(&path), &valid_for(60, attempt(1, 1, 7, 10)), 3);
     let consumptions = open(&path);
     let next = valid_for(7_200, attempt(1, 2, 8, 10));
-    assert_eq!(refusal(&consumptions, &next), Rule::TimeLock);
+    assert_eq!(refusal(&consumptions, &next), ErrorCode::TimeLock);
     let later = NOW.plus_seconds(3_600);
     let noted = consumptions.note(next, false, head(9), later).unwrap();
     consumptions.make_durable(noted).unwrap();
@@ -87,14 +87,14 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
     let (_folder, path) = journal();
     let consumptions = open(&path);
     consumptions.abstain(TransferId(Uuid::from_u128(1))).unwrap();
-    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConsumed);
     drop(consumptions);
     let consumptions = open(&path);
-    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConsumed);
     let cancellation = consumptions.note(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
     consumptions.make_durable(cancellation).unwrap();
     // Nothing is signed after the cancellation either.
-    assert_eq!(refusal(&consumptions, &attempt(1, 3, 7, 30)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConsumed);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn an_attempt_excludes_others_before_it_is_on_disk() {
     let (_folder, path) = journal();
     let consumptions = open(&path);
     let noted = consumptions.note(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
     consumptions.make_durable(noted).unwrap();
 }
 
@@ -171,8 +171,8 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
     drop(open(&path).compact(NOW, 50).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length / 10);
     let consumptions = open(&path);
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), Rule::SignerAttemptConsumed);
-    assert_eq!(refusal(&consumptions, &attempt(2, 1, 8, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(2, 1, 8, 10)), ErrorCode::SignerAttemptConsumed);
     assert!(consumptions.require_unbanned(banned.key, 1, [&banned.holder]).is_err());
     assert_eq!(consumptions.cosigned().as_ref(), Some(&cosigned));
     assert_eq!(consumptions.acknowledged(), head(51));
@@ -276,7 +276,7 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     // The process is killed before the server hears of the ban.
     let consumptions = Consumptions::open(&path).unwrap();
     let refused = consumptions.require_unbanned(key, 1, &holders).unwrap_err();
-    assert_eq!(refused.rule, Rule::SignerQuarantined);
+    assert_eq!(refused.rule, ErrorCode::SignerQuarantined);
     assert_eq!(consumptions.require_unbanned(key, 1, &[other]), Ok(()));
     assert_eq!(consumptions.require_unbanned(key, 2, &holders), Ok(()), "new shares");
     assert_eq!(consumptions.require_unbanned(KeyId(Uuid::nil()), 1, &holders), Ok(()));
@@ -292,8 +292,8 @@ fn an_attempt_of_a_batch_counts_for_each_member() {
     let consumptions = open(&path);
     // A server could end another transfer with the batch's id, after the log has lost the batch.
     consumptions.forget([batch(8, 7).transfer]);
-    assert_eq!(refusal(&consumptions, &attempt(2, 1, 6, 10)), Rule::SignerAttemptConsumed);
-    assert_eq!(refusal(&consumptions, &batch(9, 6)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &attempt(2, 1, 6, 10)), ErrorCode::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &batch(9, 6)), ErrorCode::SignerAttemptConsumed);
     assert!(consumptions.abstain(members[0]).is_err());
     consume(&consumptions, &attempt(2, 1, 7, 20), 4);
 }

@@ -4,7 +4,7 @@
 //! `multisig.rs` those of multisig wallets.
 
 use strongroom_domain::{
-    Bytes, KeyId, Rule, SignerId,
+    Bytes, KeyId, ErrorCode, SignerId,
     key::{Ceremony, Confirmed, Key},
     protocol::Reply,
     statement,
@@ -28,7 +28,7 @@ impl Signer {
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;
         let Key::Ceremony(ceremony) = logged else {
-            return refuse(Rule::SignerKey, format!("the key is {}", logged.name()));
+            return refuse(ErrorCode::SignerKey, format!("the key is {}", logged.name()));
         };
         strongroom_domain::check_trusted(state, &ceremony.plan.participants)?;
         let position = position(follower.evidence(), key);
@@ -57,7 +57,7 @@ impl Signer {
         let charter = follower.audited()?.state().charter.in_force()?;
         let Some(enrolled) = charter.signers.get(&signer) else {
             let reason = format!("signer {signer} is not in the charter");
-            return refuse(Rule::SignerState, reason);
+            return refuse(ErrorCode::SignerState, reason);
         };
         SealingPublic::from_bytes(enrolled.sealing_key.as_slice())
             .map_err(|error| OrderError::Corrupt(error.to_string(), Some(signer)))

@@ -10,7 +10,7 @@ use std::{
 
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, Rule, SignerId,
+    Bytes, KeyId, Refusal, ErrorCode, SignerId,
     key::Protocol,
     protocol::{PrivateMessage, Reply, Work},
 };
@@ -191,7 +191,7 @@ impl Signer {
         }
         if index != Some(ceremony.sent.len()) {
             return refuse(
-                Rule::SignerProtocol,
+                ErrorCode::SignerProtocol,
                 "this signer doesn't know that round: retry the ceremony if the signer was \
                  restarted",
             );
@@ -205,11 +205,11 @@ impl Signer {
                 self.finish_previous_round(task, &mut ceremony, previous, round, encrypted)?
             }
             None if round > 1 => {
-                return refuse(Rule::SignerProtocol, "this ceremony has failed: retry it");
+                return refuse(ErrorCode::SignerProtocol, "this ceremony has failed: retry it");
             }
             None if task.has_begun(self.id) => {
                 return refuse(
-                    Rule::SignerProtocol,
+                    ErrorCode::SignerProtocol,
                     "this signer was restarted after it published its first round: retry the \
                      ceremony",
                 );
@@ -309,7 +309,7 @@ impl Signer {
         };
         let Some(broadcasts) = broadcasts else {
             let reason = format!("round {round} is not complete in the log");
-            return refuse(Rule::SignerLogBehind, reason);
+            return refuse(ErrorCode::SignerLogBehind, reason);
         };
         let session = task.session(round);
         let context = SessionContext { session: &session, ..task.context() };
@@ -317,7 +317,7 @@ impl Signer {
         let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
-            Err(error) => refuse(Rule::SignerProtocol, error.to_string()),
+            Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),
         }
     }
 }
@@ -327,7 +327,7 @@ pub(super) fn threshold_protocol(
     protocol: Protocol,
 ) -> Result<&'static dyn ThresholdProtocol, Refusal> {
     let reason = || format!("this signer has no threshold protocol {}", protocol.name());
-    threshold::protocol(protocol).ok_or_else(|| Refusal::new(Rule::SignerProtocol, reason()))
+    threshold::protocol(protocol).ok_or_else(|| Refusal::new(ErrorCode::SignerProtocol, reason()))
 }
 
 /// There is a share of this epoch, although this signer hasn't begun the ceremony according to the
@@ -354,8 +354,8 @@ pub(super) enum CeremonyProgress {
 pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -> OrderError {
     let refused = |rule| OrderError::Refused(Refusal::new(rule, error.to_string()));
     match error {
-        RoundError::WrongSenders => refused(Rule::SignerProtocol),
-        RoundError::Invalid(_) => refused(Rule::CeremonyPlan),
+        RoundError::WrongSenders => refused(ErrorCode::SignerProtocol),
+        RoundError::Invalid(_) => refused(ErrorCode::CeremonyPlan),
         RoundError::OwnMessageAltered
         | RoundError::Malformed(_)
         | RoundError::Culprit { .. }

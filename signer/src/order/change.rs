@@ -5,7 +5,7 @@
 //! epoch.
 
 use strongroom_domain::{
-    Bytes, KeyId, LogId, Refusal, Rule,
+    Bytes, KeyId, LogId, Refusal, ErrorCode,
     key::{ActiveKey, Change, EpochConfirmed},
     protocol::{PrivateMessage, Reply, Work},
     statement,
@@ -115,10 +115,10 @@ impl Signer {
         follower.commit()?;
         let state = follower.audited()?.state();
 
-        let key_refusal = |refusal: Refusal| Refusal::new(Rule::SignerKey, refusal.reason);
+        let key_refusal = |refusal: Refusal| Refusal::new(ErrorCode::SignerKey, refusal.reason);
         let active = logged_key(state, key)?.existing().map_err(key_refusal)?;
         if active.epochs_asked < epoch {
-            return refuse(Rule::SignerLogBehind, "this signer's log doesn't contain that change");
+            return refuse(ErrorCode::SignerLogBehind, "this signer's log doesn't contain that change");
         }
         let change = active.change_under_way(epoch).map_err(key_refusal)?;
         let log = state.charter.in_force()?.log;
@@ -129,7 +129,7 @@ impl Signer {
             Some(holder) => {
                 Ok(OwnChange { log, active: active.clone(), change: change.clone(), holder })
             }
-            None => refuse(Rule::SignerNotInSet, "this signer takes no part in that change"),
+            None => refuse(ErrorCode::SignerNotInSet, "this signer takes no part in that change"),
         }
     }
 

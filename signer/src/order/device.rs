@@ -4,7 +4,7 @@
 
 use strongroom_chains::TokenPublic;
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, Rule,
+    Bytes, KeyId, Refusal, ErrorCode,
     key::{ActiveKey, Custody, Protocol},
     protocol::Reply,
 };
@@ -35,16 +35,16 @@ impl Signer {
         let protocol = ceremony.plan.protocol;
         if protocol.custody() != Custody::Whole {
             let reason = format!("{} keys are generated in rounds", protocol.name());
-            return refuse(Rule::SignerProtocol, reason);
+            return refuse(ErrorCode::SignerProtocol, reason);
         }
         let Some(creator) = ceremony.plan.participants.first() else {
-            return refuse(Rule::SignerProtocol, "the ceremony has no participants");
+            return refuse(ErrorCode::SignerProtocol, "the ceremony has no participants");
         };
         let is_creator = *creator == self.id;
         let created = ceremony.confirmed.get(creator).map(|confirmed| &confirmed.public_key);
         if !is_creator && created.is_none() {
             let reason = format!("signer {creator} must create the key and confirm it first");
-            return refuse(Rule::SignerLogBehind, reason);
+            return refuse(ErrorCode::SignerLogBehind, reason);
         }
         let public_key = match KeyKind::of(protocol) {
             Some(kind) if is_creator => self.generate_in_token(key, kind)?.public.to_bytes(),
@@ -118,7 +118,7 @@ impl Signer {
         if active.plan.protocol != Protocol::VaultEd25519 {
             let public = TokenPublic::parse(active.plan.protocol, &active.public_key);
             let public =
-                public.map_err(|error| Refusal::new(Rule::SignerKey, error.to_string()))?;
+                public.map_err(|error| Refusal::new(ErrorCode::SignerKey, error.to_string()))?;
             return self.sign_in_token(TokenKey { id: key.0, public }, message);
         }
         let vault = self.vault()?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, Rule, SignerId,
+    Bytes, ErrorCode, SignerId,
     key::Protocol,
     protocol::{PrivateMessage, Work},
 };
@@ -101,7 +101,7 @@ impl Signer {
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
             let Some(receiver) = context.signer(*number) else {
-                return refuse(Rule::SignerProtocol, "a message's receiver is not a holder");
+                return refuse(ErrorCode::SignerProtocol, "a message's receiver is not a holder");
             };
             let binding = MessageContext {
                 protocol: &purpose,
@@ -131,7 +131,7 @@ impl Signer {
             let Some(number) = context.number(*sender).filter(|_| *receiver == self.id) else {
                 let reason =
                     "a message's sender is not a holder, or this signer isn't its receiver";
-                return refuse(Rule::SignerProtocol, reason);
+                return refuse(ErrorCode::SignerProtocol, reason);
             };
             let binding = MessageContext {
                 protocol: &purpose,
@@ -144,10 +144,10 @@ impl Signer {
             let message =
                 match self.identity.sealing().open(&public, &binding, ciphertext.as_slice()) {
                     Ok(message) => message,
-                    Err(error) => return refuse(Rule::SignerProtocol, error.to_string()),
+                    Err(error) => return refuse(ErrorCode::SignerProtocol, error.to_string()),
                 };
             if decrypted.insert(number, message).is_some() {
-                return refuse(Rule::SignerProtocol, "a signer sent two messages");
+                return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");
             }
         }
         Ok(decrypted)

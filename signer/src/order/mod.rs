@@ -28,7 +28,7 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, Rule, SignerId, State, Timestamp, TransferId,
+    Bytes, KeyId, Refusal, ErrorCode, SignerId, State, Timestamp, TransferId,
     key::Key,
     policy::Label,
     protocol::{LogEntry, Order, PrivateMessage, Reply, SignedHead, SignerBroadcast, Work},
@@ -190,7 +190,7 @@ impl Signer {
                 let excerpt: String =
                     error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
                 let reason = format!("not an order: {excerpt}");
-                Reply::Refused(Refusal::new(Rule::SignerProtocol, reason))
+                Reply::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
             }
         };
         serde_json::to_vec(&reply).unwrap_or_default()
@@ -348,7 +348,7 @@ impl Signer {
     }
 }
 
-fn refuse<T>(rule: Rule, reason: impl Into<String>) -> Result<T, OrderError> {
+fn refuse<T>(rule: ErrorCode, reason: impl Into<String>) -> Result<T, OrderError> {
     Err(OrderError::Refused(Refusal::new(rule, reason)))
 }
 
@@ -372,16 +372,16 @@ fn raw_signature(signature: &Bytes) -> Result<[u8; 64], OrderError> {
 
 fn logged_key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
     let reason = "this signer's log doesn't contain that key";
-    state.keys.get(&key).ok_or_else(|| Refusal::new(Rule::SignerLogBehind, reason))
+    state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
 }
 
 fn logged_transfer(state: &State, transfer: TransferId) -> Result<&Transfer, Refusal> {
     let reason = "this signer's log doesn't contain that transfer";
-    state.transfers.get(&transfer).ok_or_else(|| Refusal::new(Rule::SignerLogBehind, reason))
+    state.transfers.get(&transfer).ok_or_else(|| Refusal::new(ErrorCode::SignerLogBehind, reason))
 }
 
 fn not_a_participant() -> Refusal {
-    Refusal::new(Rule::SignerNotInSet, "this signer is not a participant of that key")
+    Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a participant of that key")
 }
 
 impl From<Refusal> for OrderError {
@@ -408,7 +408,7 @@ impl From<ShareError> for OrderError {
         match error {
             // If the key is unavailable, the share can be opened later.
             ShareError::Seal(seal) if seal.is_unavailable() => Self::Unavailable(reason),
-            ShareError::Unsupported(_) => Refusal::new(Rule::SignerProtocol, reason).into(),
+            ShareError::Unsupported(_) => Refusal::new(ErrorCode::SignerProtocol, reason).into(),
             ShareError::Seal(_) | ShareError::Malformed { .. } => Self::Corrupt(reason, None),
         }
     }

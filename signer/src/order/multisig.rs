@@ -10,7 +10,7 @@ use strongroom_chains::{
     spend_proof::{digest, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, Rule, SignerId,
+    Bytes, KeyId, Refusal, ErrorCode, SignerId,
     key::{ActiveKey, Ceremony, Key},
     protocol::Reply,
     transfer::Attempts,
@@ -61,7 +61,7 @@ impl Signer {
             if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
         let Some(shape) = shape_of(ceremony.plan.protocol) else {
-            return refuse(Rule::SignerProtocol, "this is not a multisig key");
+            return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
         };
         match round {
             1 => {
@@ -70,7 +70,7 @@ impl Signer {
                 Ok(Reply::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, shape, &ceremony),
-            _ => refuse(Rule::SignerProtocol, format!("a multisig ceremony has no round {round}")),
+            _ => refuse(ErrorCode::SignerProtocol, format!("a multisig ceremony has no round {round}")),
         }
     }
 
@@ -81,10 +81,10 @@ impl Signer {
         ceremony: &Ceremony,
     ) -> Result<Reply, OrderError> {
         let Some(published) = ceremony.rounds.get(&1) else {
-            return refuse(Rule::SignerLogBehind, "the first round is not complete in the log");
+            return refuse(ErrorCode::SignerLogBehind, "the first round is not complete in the log");
         };
         let places = Places::of(&ceremony.plan, published, &ceremony.cosigners);
-        let places = places.map_err(|error| Refusal::new(Rule::CeremonyPlan, error.to_string()))?;
+        let places = places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
         if !self.uses_token(key, shape) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
@@ -128,7 +128,7 @@ impl Signer {
     /// This signer's place in the descriptor, and its key.
     fn own_key(&self, key: KeyId, places: &Places) -> Result<(usize, OwnKey), OrderError> {
         let not_a_cosigner =
-            || Refusal::new(Rule::SignerNotInSet, "this signer is not a cosigner of that key");
+            || Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a cosigner of that key");
         let place = *places.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
         match places.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
@@ -168,7 +168,7 @@ impl Signer {
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
         let Some(unsigned) = unsigned else {
             let reason = "this is not a transaction of a multisig wallet";
-            return refuse(Rule::SignerIntentMismatch, reason);
+            return refuse(ErrorCode::SignerIntentMismatch, reason);
         };
         self.sign_multisig(&checked.active, &unsigned)
     }
@@ -182,7 +182,7 @@ impl Signer {
         let places = Places::of_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
-            return refuse(Rule::SignerIntentMismatch, reason);
+            return refuse(ErrorCode::SignerIntentMismatch, reason);
         }
         let (place, own_key) = self.own_key(active.plan.key, &places)?;
         let signatures = match own_key {

@@ -8,7 +8,7 @@ use strongroom_chains::{
     spend_proof::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
-    AddressPath, KeyId, Network, Refusal, Rule, State,
+    AddressPath, KeyId, Network, Refusal, ErrorCode, State,
     key::{ActiveKey, Custody, Key, Proof},
     protocol::{Reply, Work},
     statement,
@@ -29,7 +29,7 @@ impl Signer {
         epoch: u32,
         messages: RoundMessages<'_>,
     ) -> Result<Reply, OrderError> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::SignerKey, reason));
+        let refuse = |reason: String| Err(Refusal::new(ErrorCode::SignerKey, reason));
         let statement = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
                 return refuse(format!("the key uses the shares of epoch {}", active.epoch));
@@ -76,12 +76,12 @@ impl Signer {
             });
             needed.ok_or_else(|| {
                 let reason = "the open proof of reserves doesn't need this key's signature";
-                Refusal::new(Rule::SignerKey, reason)
+                Refusal::new(ErrorCode::SignerKey, reason)
             })
         };
         let (active, (network, text)) = self.key_to_prove(key, Evidence::of_reserves, statement)?;
         let sender = Sender { network, key: &active, from: AddressPath::OWN };
-        let unsignable = |error: TransactionError| Refusal::new(Rule::SignerKey, error.to_string());
+        let unsignable = |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
         match (active.plan.protocol.custody(), messages.round) {
@@ -113,7 +113,7 @@ impl Signer {
         let state = follower.audited()?.state();
         let logged = logged_key(state, key)?;
         let Key::Active(active) = logged else {
-            return refuse(Rule::SignerKey, format!("the key is {}", logged.name()));
+            return refuse(ErrorCode::SignerKey, format!("the key is {}", logged.name()));
         };
         let statement = statement(state, active)?;
         let position = position(follower.evidence());
@@ -126,5 +126,5 @@ impl Signer {
 
 fn refuse_round(active: &ActiveKey, round: u16) -> Result<Reply, OrderError> {
     let protocol = active.plan.protocol.name();
-    refuse(Rule::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
+    refuse(ErrorCode::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
 }

@@ -6,7 +6,7 @@ use std::sync::RwLockWriteGuard;
 
 use strongroom_chains::{Exclusion, SigningPayload};
 use strongroom_domain::{
-    Intent, Refusal, Rule, Timestamp, TransferId,
+    Intent, Refusal, ErrorCode, Timestamp, TransferId,
     audit::Audited,
     key::{Custody, Protocol},
     protocol::Reply,
@@ -41,7 +41,7 @@ impl Signer {
         let checked = self.check_attempt(&follower, transfer, attempt)?;
         if !is_expected(checked.active.plan.protocol) {
             let reason = format!("the key is a {} key", checked.active.plan.protocol.name());
-            return refuse(Rule::SignerProtocol, reason);
+            return refuse(ErrorCode::SignerProtocol, reason);
         }
         let Exclusion { uses, expires } = checked.exclusion.clone();
         let members = checked.members.clone();
@@ -105,7 +105,7 @@ impl Signer {
             && follower.evidence().last_spend_proof(receiving.key).is_none()
         {
             let reason = "the receiving wallet's key has no valid spend proof";
-            return refuse(Rule::KeyUnproven, reason);
+            return refuse(ErrorCode::KeyUnproven, reason);
         }
         Ok(check(&authorised, self.id, now)?)
     }
@@ -138,7 +138,7 @@ impl Signer {
         if !self.remembers(state, request.approved_at) {
             let reason = "this disk doesn't know all that the signer has signed since the transfer \
                            was approved, so a signature may exist";
-            return refuse(Rule::SignerAttemptConsumed, reason);
+            return refuse(ErrorCode::SignerAttemptConsumed, reason);
         }
         // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
         // of 1 demands that many.
@@ -199,7 +199,7 @@ fn require_own_time_limits(
         None => Ok(delay_s),
         Some(ends_at) => {
             let reason = format!("by this signer's clock the time lock ends at {ends_at}");
-            Err(Refusal::new(Rule::TimeLock, reason))
+            Err(Refusal::new(ErrorCode::TimeLock, reason))
         }
     }
 }

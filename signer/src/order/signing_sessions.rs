@@ -9,7 +9,7 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, Rule, SignerId, TransferId,
+    Bytes, KeyId, Refusal, ErrorCode, SignerId, TransferId,
     key::ActiveKey,
     protocol::{Reply, SignerBroadcast, Work},
 };
@@ -93,7 +93,7 @@ impl Sessions {
     fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), OrderError> {
         // Two orders for the same session may run in parallel.
         if self.has_begun(target, &waiting.session) {
-            return refuse(Rule::SignerProtocol, "this session has already begun");
+            return refuse(ErrorCode::SignerProtocol, "this session has already begun");
         }
         let sessions = self.by_target.entry(target).or_default();
         if sessions.begun.len() >= MAX_SESSION_IDS {
@@ -164,7 +164,7 @@ impl Signer {
         let is_same =
             |earlier: &Checked| earlier.bytes == current.bytes && earlier.active == current.active;
         if !waiting.checked.as_ref().is_some_and(is_same) {
-            return refuse(Rule::SignerProtocol, "the session belongs to another attempt");
+            return refuse(ErrorCode::SignerProtocol, "the session belongs to another attempt");
         }
         self.continue_session(waiting, messages)
     }
@@ -184,7 +184,7 @@ impl Signer {
             let signers: BTreeSet<_> =
                 messages.broadcasts.iter().map(|broadcast| broadcast.signer).collect();
             if signers.len() != messages.broadcasts.len() {
-                return refuse(Rule::SignerProtocol, "a signer is named twice");
+                return refuse(ErrorCode::SignerProtocol, "a signer is named twice");
             }
             let active = active.clone();
             let payloads = vec![payload];
@@ -192,20 +192,20 @@ impl Signer {
         }
         let waiting = self.take_waiting(work, messages)?;
         if waiting.active.public_package != active.public_package {
-            return refuse(Rule::SignerProtocol, "the session uses other shares");
+            return refuse(ErrorCode::SignerProtocol, "the session uses other shares");
         }
         self.continue_session(waiting, messages)
     }
 
     fn require_new(&self, work: Work, messages: RoundMessages<'_>) -> Result<(), OrderError> {
         if messages.session.as_slice().len() != SESSION_BYTES {
-            return refuse(Rule::SignerProtocol, "a session's id must have 16 bytes");
+            return refuse(ErrorCode::SignerProtocol, "a session's id must have 16 bytes");
         }
         if !messages.encrypted.is_empty() {
-            return refuse(Rule::SignerProtocol, "round 1 can't have private messages yet");
+            return refuse(ErrorCode::SignerProtocol, "round 1 can't have private messages yet");
         }
         if self.sessions().has_begun(target(work), messages.session) {
-            return refuse(Rule::SignerProtocol, "this session has already begun");
+            return refuse(ErrorCode::SignerProtocol, "this session has already begun");
         }
         Ok(())
     }
@@ -213,7 +213,7 @@ impl Signer {
     fn take_waiting(&self, work: Work, messages: RoundMessages<'_>) -> Result<Waiting, OrderError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
-            None => refuse(Rule::SignerProtocol, "this session has no such round: begin a new one"),
+            None => refuse(ErrorCode::SignerProtocol, "this session has no such round: begin a new one"),
         }
     }
 
@@ -233,7 +233,7 @@ impl Signer {
         let numbers: Option<BTreeSet<u16>> =
             signers.iter().map(|signer| context.number(*signer)).collect();
         let Some(numbers) = numbers else {
-            return refuse(Rule::SignerProtocol, "a signer is named that has no share of the key");
+            return refuse(ErrorCode::SignerProtocol, "a signer is named that has no share of the key");
         };
         let id = unique_session_id(work, session);
         let verifies_own_part = self.may_be_accused(work);
@@ -332,17 +332,17 @@ impl Signer {
         let sent = messages.broadcasts.iter().filter(|_| !expected.broadcasts.is_empty());
         for SignerBroadcast { signer, message } in sent {
             let Some(number) = context.number(*signer) else {
-                return refuse(Rule::SignerProtocol, "a message's sender is not a holder");
+                return refuse(ErrorCode::SignerProtocol, "a message's sender is not a holder");
             };
             if broadcasts.insert(number, message.0.clone()).is_some() {
-                return refuse(Rule::SignerProtocol, "a signer sent two messages");
+                return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");
             }
         }
         let private_messages = self.decrypt_messages(&context, waiting.sent, messages.encrypted)?;
         let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
-            Err(error) => refuse(Rule::SignerProtocol, error.to_string()),
+            Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),
         }
     }
 
@@ -380,5 +380,5 @@ fn session_error(error: &RoundError, context: &SessionContext<'_>, encrypted: bo
     if culprit.is_some() || matches!(error, RoundError::Damaged(_)) {
         return OrderError::Corrupt(error.to_string(), culprit);
     }
-    Refusal::new(Rule::SignerProtocol, error.to_string()).into()
+    Refusal::new(ErrorCode::SignerProtocol, error.to_string()).into()
 }

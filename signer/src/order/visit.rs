@@ -8,7 +8,7 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, PersonId, Refusal, Rule, State, Timestamp, TransferId,
+    Bytes, PersonId, Refusal, ErrorCode, State, Timestamp, TransferId,
     charter::Role,
     check_trusted, granted_call,
     policy::Label,
@@ -108,7 +108,7 @@ impl Signer {
             let reply = self.carry_out_with_custodians(&order, &visitors.custodians, screen)?;
             let Some(reply) = reply else { continue };
             if let (Order::SignAlone { transfer, .. }, Reply::Refused(refusal)) = (&order, &reply)
-                && refusal.rule == Rule::CustodianRefused
+                && refusal.rule == ErrorCode::CustodianRefused
             {
                 // Otherwise the transfer could only end after another visit.
                 orders.push_front(Order::Abstain { transfer: *transfer });
@@ -143,14 +143,14 @@ impl Signer {
         // never recent by such a date, so no visit was finished with it.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
             let reason = format!("it can't be {now}, because the last visit was at {}", before.at);
-            return refuse(Rule::SignerClock, reason);
+            return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
         let state = follower.audited()?.state();
         let charter = state.charter.in_force()?;
         if !charter.is_offline(self.id) {
             let reason = "the charter in this log doesn't list this signer as an offline one";
-            return refuse(Rule::VisitInvalid, reason);
+            return refuse(ErrorCode::VisitInvalid, reason);
         }
         for custodian in custodians {
             charter.may(*custodian, &[Role::KeyCustodian])?;
@@ -167,7 +167,7 @@ impl Signer {
                  must quarantine this signer, and a quorum can release it",
                 visit.number, visit.at
             );
-            return refuse(Rule::VisitRollback, reason);
+            return refuse(ErrorCode::VisitRollback, reason);
         }
         // Every checkpoint has entry 1, and an overlap of 1 means more than half of the witnesses. So
         // this only demands that so many cosigned any checkpoint recently.
@@ -239,7 +239,7 @@ impl Signer {
                 ("", _) => return Ok(Decision::Leave),
                 (text, _) if text == confirmation => return Ok(Decision::Sign),
                 (_, Some(reason)) if (1..=MAX_REASON_BYTES).contains(&reason.len()) => {
-                    let refusal = Refusal::new(Rule::CustodianRefused, reason);
+                    let refusal = Refusal::new(ErrorCode::CustodianRefused, reason);
                     return Ok(Decision::Answer(refusal));
                 }
                 _ => screen.say("This is none of the three. Nothing was signed.")?,
@@ -343,7 +343,7 @@ fn refuse_approvers(
     let approvals = &proposal.answers()?.approvals;
     let custodian = custodians.iter().find(|custodian| approvals.contains_key(custodian))?;
     let reason = format!("{custodian} has approved this payment: let two other custodians sign it");
-    Some(Refusal::new(Rule::CustodianApproved, reason))
+    Some(Refusal::new(ErrorCode::CustodianApproved, reason))
 }
 
 fn describe_order(order: &Order) -> String {

@@ -5,7 +5,7 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_domain::{Refusal, Rule, charter::CharterInForce, protocol::Reply};
+use strongroom_domain::{Refusal, ErrorCode, charter::CharterInForce, protocol::Reply};
 use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
     witness::accept,
@@ -41,9 +41,9 @@ impl Signer {
             Err(WitnessRefusal::Conflict { size }) => return Ok(Reply::WitnessConflict { size }),
             // The log's two keys signed it, but it is another history than this signer's.
             Err(error @ WitnessRefusal::Inconsistent(_)) if is_fork(&follower, &request) => {
-                return refuse(Rule::SignerLogFork, error.to_string());
+                return refuse(ErrorCode::SignerLogFork, error.to_string());
             }
-            Err(error) => return refuse(Rule::SignerCheckpoint, error.to_string()),
+            Err(error) => return refuse(ErrorCode::SignerCheckpoint, error.to_string()),
         };
         require_own_tree(&follower, accepted.head())?;
         let name = charter.witness_name(self.id);
@@ -67,7 +67,7 @@ impl Signer {
         let policy = current_charter(&follower)?.majority_policy().map_err(unusable)?;
         let witnessed = policy
             .witnessed_checkpoint(&note)
-            .map_err(|error| Refusal::new(Rule::SignerCheckpoint, error.to_string()))?;
+            .map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?;
         let tree = witnessed.head();
         let cosigned_at = majority_time(&follower, &witnessed)?;
         match follower.roots().at(tree.size) {
@@ -113,7 +113,7 @@ fn majority_time(
 
 fn note(checkpoint: &str) -> Result<Note, OrderError> {
     let note: Result<Note, _> = checkpoint.parse();
-    Ok(note.map_err(|error| Refusal::new(Rule::SignerCheckpoint, error.to_string()))?)
+    Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
 }
 
 /// The charter. Fails while a resumption must be read first, because it changes the log's name.
@@ -121,7 +121,7 @@ fn current_charter(follower: &Follower) -> Result<&CharterInForce, OrderError> {
     let charter = follower.audited()?.state().charter.in_force()?;
     if follower.awaits_resumption() {
         let reason = "the log has a new name after its resumption, which must be read first";
-        return refuse(Rule::SignerLogBehind, reason);
+        return refuse(ErrorCode::SignerLogBehind, reason);
     }
     Ok(charter)
 }
@@ -136,18 +136,18 @@ fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), OrderErro
             let reason = format!(
                 "the checkpoint has root {root} for {size} entries, but this log has {own}"
             );
-            refuse(Rule::SignerLogFork, reason)
+            refuse(ErrorCode::SignerLogFork, reason)
         }
         None if size > own_size => {
             let reason =
                 format!("the checkpoint has {size} entries, but this signer has only {own_size}");
-            refuse(Rule::SignerLogBehind, reason)
+            refuse(ErrorCode::SignerLogBehind, reason)
         }
         None => {
             let reason = format!(
                 "the checkpoint has {size} entries, which is too old: this signer has {own_size}"
             );
-            refuse(Rule::SignerCheckpoint, reason)
+            refuse(ErrorCode::SignerCheckpoint, reason)
         }
     }
 }

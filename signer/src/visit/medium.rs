@@ -5,7 +5,7 @@
 use std::io::{self, BufRead, Read as _};
 
 use strongroom_domain::{
-    Position, Refusal, Rule,
+    Position, Refusal, ErrorCode,
     protocol::{LogEntry, Order, Reply},
 };
 use strongroom_eventlog::EntryRef;
@@ -57,7 +57,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
             summary.refused = match accept(signer, order) {
                 // The signer may still accept a later checkpoint.
                 Err(MediumError::Refused { refusal, .. })
-                    if refusal.rule != Rule::SignerLogFork =>
+                    if refusal.rule != ErrorCode::SignerLogFork =>
                 {
                     Some(refusal)
                 }

@@ -3,7 +3,7 @@
 //! unchanged. If it names another size, the signer answers with the right one (`WitnessConflict`).
 
 use strongroom_domain::{
-    Rule,
+    ErrorCode,
     protocol::{Order, Reply},
 };
 use strongroom_domain_testkit::{
@@ -53,7 +53,7 @@ fn a_checkpoint_ahead_of_the_own_log_is_not_cosigned() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     home.ledger.grow(3);
-    refused(&ask(&signer, &home.ledger.cosign(0)), Rule::SignerLogBehind);
+    refused(&ask(&signer, &home.ledger.cosign(0)), ErrorCode::SignerLogBehind);
     follow(&signer, &home.ledger);
     cosigned(ask(&signer, &home.ledger.cosign(0)));
 }
@@ -69,7 +69,7 @@ fn an_older_checkpoint_is_not_cosigned_again() {
     assert_eq!(ask(&signer, &old.cosign(0)), Reply::WitnessConflict { size });
     let older =
         Order::Cosign { old: size, proof: Vec::new(), checkpoint: old.checkpoint().to_string() };
-    refused(&ask(&signer, &older), Rule::SignerCheckpoint);
+    refused(&ask(&signer, &older), ErrorCode::SignerCheckpoint);
 }
 
 #[test]
@@ -80,10 +80,10 @@ fn a_fork_is_not_cosigned() {
     fork.grow(3);
     let signer = home.reader();
     // Nothing was cosigned yet, so the signer compares with its own log.
-    refused(&ask(&signer, &fork.cosign(0)), Rule::SignerLogFork);
+    refused(&ask(&signer, &fork.cosign(0)), ErrorCode::SignerLogFork);
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
-    refused(&ask(&signer, &order(size, &fork, fork.checkpoint().to_string())), Rule::SignerLogFork);
+    refused(&ask(&signer, &order(size, &fork, fork.checkpoint().to_string())), ErrorCode::SignerLogFork);
     home.ledger.grow(1);
     cosigned({
         follow(&signer, &home.ledger);
@@ -103,10 +103,10 @@ fn a_checkpoint_with_a_wrong_proof_is_not_cosigned() {
     let mut wrong = consistency_proof(&home.ledger.entries, old);
     wrong.pop();
     let cut = Order::Cosign { old, proof: wrong.clone(), checkpoint: checkpoint.clone() };
-    refused(&ask(&signer, &cut), Rule::SignerCheckpoint);
+    refused(&ask(&signer, &cut), ErrorCode::SignerCheckpoint);
     wrong.push(strongroom_domain::Digest([1; 32]));
     let other = Order::Cosign { old, proof: wrong, checkpoint };
-    refused(&ask(&signer, &other), Rule::SignerCheckpoint);
+    refused(&ask(&signer, &other), ErrorCode::SignerCheckpoint);
     cosigned(ask(&signer, &home.ledger.cosign(old)));
 }
 
@@ -118,12 +118,12 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let note: Note = whole.parse().unwrap();
     for kept in note.signatures() {
         let checkpoint = format!("{}\n{kept}", note.text());
-        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), Rule::SignerCheckpoint);
+        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
     let others = log_keys(LOG, 1).sign(tree_head(&home.ledger.entries), seconds(9)).unwrap();
     let another = others.note().to_string();
     for checkpoint in [another, whole.replace("\n\n", "\n"), String::new()] {
-        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), Rule::SignerCheckpoint);
+        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
     // One of the two signatures is wrong.
     let mut lines: Vec<_> = whole.lines().map(str::to_owned).collect();
@@ -132,7 +132,7 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let other = if &last[at..=at] == "A" { "B" } else { "A" };
     last.replace_range(at..=at, other);
     let altered = format!("{}\n", lines.join("\n"));
-    refused(&ask(&signer, &order(0, &home.ledger, altered)), Rule::SignerCheckpoint);
+    refused(&ask(&signer, &order(0, &home.ledger, altered)), ErrorCode::SignerCheckpoint);
 }
 
 #[test]

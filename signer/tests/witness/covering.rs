@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use strongroom_domain::{
-    Bytes, Rule, Timestamp,
+    Bytes, ErrorCode, Timestamp,
     protocol::{Order, Reply, Work},
 };
 use strongroom_signer_testkit::LedgerExt as _;
@@ -25,10 +25,10 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
     let order = Order::BeginCeremony { key };
-    refused(&ask(&signer, &order), Rule::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let covered = ask(&signer, &Order::Checkpoint { checkpoint: early.clone() });
     assert_eq!(covered, Reply::Covered { size: founded });
-    refused(&ask(&signer, &order), Rule::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
     assert_eq!(ask(&signer, &Order::Checkpoint { checkpoint }), Reply::Covered { size });
@@ -38,7 +38,7 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     // A later entry needs another checkpoint.
     let later = home.ledger.request_key(home.me);
     follow(&signer, &home.ledger);
-    refused(&ask(&signer, &Order::BeginCeremony { key: later }), Rule::SignerNotCovered);
+    refused(&ask(&signer, &Order::BeginCeremony { key: later }), ErrorCode::SignerNotCovered);
     goes_ahead(&ask(&signer, &order));
 }
 
@@ -59,7 +59,7 @@ fn a_key_of_more_signers_needs_more_witnesses() {
         broadcasts: Vec::new(),
         private_messages: Vec::new(),
     };
-    refused(&ask(&signer, &order), Rule::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     // Another checkpoint brings the third cosignature.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
         Reply::Cosigned { signature } => signature,
@@ -92,7 +92,7 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let ahead = now + 3_600;
     for times in [[stale, stale], [stale, ahead], [recent, ahead]] {
         cover(times);
-        refused(&ask(&signer, &order), Rule::SignerCheckpointStale);
+        refused(&ask(&signer, &order), ErrorCode::SignerCheckpointStale);
     }
     cover([recent, recent]);
     goes_ahead(&ask(&signer, &order));
@@ -110,7 +110,7 @@ fn a_restarted_signer_needs_the_checkpoint_again() {
     goes_ahead(&ask(&signer, &order));
     drop(signer);
     let signer = home.reader();
-    refused(&ask(&signer, &order), Rule::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     ask(&signer, &cover);
     goes_ahead(&ask(&signer, &order));
 }
@@ -122,7 +122,7 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     let signer = home.reader();
     for witnesses in [0, 1] {
         let checkpoint = home.ledger.witnessed_by(witnesses);
-        refused(&ask(&signer, &Order::Checkpoint { checkpoint }), Rule::SignerCheckpoint);
+        refused(&ask(&signer, &Order::Checkpoint { checkpoint }), ErrorCode::SignerCheckpoint);
     }
     // The signer's own cosignature counts as one. The same one twice counts once.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
@@ -135,8 +135,8 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     };
     let bare = home.ledger.checkpoint().to_string();
     let twice = Order::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
-    refused(&ask(&signer, &twice), Rule::SignerCheckpoint);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
+    refused(&ask(&signer, &twice), ErrorCode::SignerCheckpoint);
+    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
     let enough = Order::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
     assert_eq!(ask(&signer, &enough), Reply::Covered { size: home.ledger.size() });
 }
@@ -148,8 +148,8 @@ fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
     let signer = home.reader();
     home.ledger.grow(2);
     let checkpoint = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &Order::Checkpoint { checkpoint }), Rule::SignerLogBehind);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
+    refused(&ask(&signer, &Order::Checkpoint { checkpoint }), ErrorCode::SignerLogBehind);
+    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
 }
 
 #[test]

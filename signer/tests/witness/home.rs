@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{
-    Digest, Head, Rule, SignerId, Timestamp,
+    Digest, Head, ErrorCode, SignerId, Timestamp,
     charter::{self, CharterText, Link, Role, WitnessAlgorithm},
     protocol::{Order, Reply},
 };
@@ -192,7 +192,7 @@ pub(crate) fn cosigned(reply: Reply) -> Vec<NoteSignature> {
 }
 
 #[track_caller]
-pub(crate) fn refused(reply: &Reply, rule: Rule) {
+pub(crate) fn refused(reply: &Reply, rule: ErrorCode) {
     match reply {
         Reply::Refused(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
         other => panic!("not refused by {rule}: {other:?}"),

@@ -6,7 +6,7 @@
 use std::fs;
 
 use strongroom_domain::{
-    Command, Digest, Head, Position, Rule, TransferId,
+    Command, Digest, Head, Position, ErrorCode, TransferId,
     charter::LogResumed,
     protocol::{Order, Reply},
 };
@@ -50,7 +50,7 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
         entries: ledger.wire_entries()[ledger.entries.len() - 2..].to_vec(),
         signed_head: None,
     };
-    refused(&ask(&signer, &fork), Rule::SignerLogFork);
+    refused(&ask(&signer, &fork), ErrorCode::SignerLogFork);
     assert_eq!(
         ask(&signer, &ledger.cosign(0)),
         Reply::WitnessConflict { size: home.ledger.size() }
@@ -71,19 +71,19 @@ fn a_log_resumes_where_its_quorum_decided() {
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
     // The resumption itself must be the next entry.
-    refused(&push(&signer, &home.ledger), Rule::LogResumption);
+    refused(&push(&signer, &home.ledger), ErrorCode::LogResumption);
     let mut other = ledger.clone();
     other.grow(1);
-    refused(&push(&signer, &other), Rule::LogResumption);
-    refused(&ask(&signer, &ledger.cosign(0)), Rule::SignerLogBehind);
+    refused(&push(&signer, &other), ErrorCode::LogResumption);
+    refused(&ask(&signer, &ledger.cosign(0)), ErrorCode::SignerLogBehind);
     ledger.run(Command::ResumeLog(certificate));
     let key = ledger.request_key(home.me);
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history don't count, because the log's name has changed.
     let given_up = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &Order::Checkpoint { checkpoint: given_up }), Rule::SignerCheckpoint);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), Rule::SignerNotCovered);
+    refused(&ask(&signer, &Order::Checkpoint { checkpoint: given_up }), ErrorCode::SignerCheckpoint);
+    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
     let covered = ask(&signer, &Order::Checkpoint { checkpoint: ledger.witnessed_by(2) });
     assert_eq!(covered, Reply::Covered { size: ledger.size() });
     drop(signer);

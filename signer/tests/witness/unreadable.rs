@@ -1,7 +1,7 @@
 //! Tests how a signer refuses an entry that it can't read. An entry of a newer build is genuine, so
 //! the signer reports its own version as the problem, and not a fork.
 
-use strongroom_domain::Rule;
+use strongroom_domain::ErrorCode;
 use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
@@ -22,11 +22,11 @@ fn what_only_a_newer_build_knows_is_no_fork() {
         assert_ne!(changed, payload);
         let mut ledger = founded.clone();
         ledger.force_payload(changed.clone().into_bytes());
-        refused(&push(&signer, &ledger), Rule::SignerVersion);
+        refused(&push(&signer, &ledger), ErrorCode::SignerVersion);
         // The entry has the hash of another payload.
         let mut ledger = home.ledger.clone();
         ledger.entries.last_mut().unwrap().payload = changed.into_bytes();
-        refused(&push(&signer, &ledger), Rule::SignerLogFork);
+        refused(&push(&signer, &ledger), ErrorCode::SignerLogFork);
     }
     follow(&signer, &home.ledger);
 }

@@ -7,7 +7,7 @@ use strongroom_chains::bitcoin::{
     multisig::{Partial, Places, UnsignedTx},
 };
 use strongroom_domain::{
-    Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, Rule, Timestamp, TransferId,
+    Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, ErrorCode, Timestamp, TransferId,
     charter::{PeopleChange, Role},
     freeze::{self, FreezeScope},
     policy::{Delay, Demand, LimitPer, Velocity, VelocityLimit},
@@ -104,7 +104,7 @@ fn mistyped_date() -> Timestamp {
 }
 
 #[track_caller]
-fn refused_by(visited: Result<Visited, VisitError>, rule: Rule) {
+fn refused_by(visited: Result<Visited, VisitError>, rule: ErrorCode) {
     match visited {
         Err(VisitError::Refused(refusal)) => assert_eq!(refusal.rule, rule, "{refusal}"),
         other => panic!("not refused by {rule}: {other:?}"),
@@ -213,7 +213,7 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(
         (refusal.rule, refusal.reason.as_str()),
-        (Rule::CustodianRefused, "nobody knows this payment")
+        (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
     // So the transfer can end without another visit.
     let abstained = refused.answer(&Order::Abstain { transfer });
@@ -226,7 +226,7 @@ fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let visited = visit(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-    assert_eq!(refusal.rule, Rule::CustodianApproved);
+    assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
     assert_eq!(visited.answer(&Order::Probe { key }), Some(&Reply::Usable));
 }
@@ -237,7 +237,7 @@ fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-    assert_eq!(refusal.rule, Rule::SignerExpired);
+    assert_eq!(refusal.rule, ErrorCode::SignerExpired);
     let abstained = visited.answer(&Order::Abstain { transfer });
     assert!(matches!(abstained, Some(Reply::Abstained { .. })), "{abstained:?}");
 }
@@ -254,7 +254,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-    assert_eq!(refusal.rule, Rule::Frozen);
+    assert_eq!(refusal.rule, ErrorCode::Frozen);
 }
 
 #[test]
@@ -274,7 +274,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let (shown, rule) = refused(&home);
     assert!(shown.contains("policy 2 is in force"), "{shown}");
-    assert_eq!(rule, Rule::TimeLock);
+    assert_eq!(rule, ErrorCode::TimeLock);
     // Somebody takes the place of one of the two who approved the payment.
     let gone = ANN;
     let other = person(PersonId(Uuid::now_v7()), &[Role::Approver], &["board"]);
@@ -283,7 +283,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     }
     let (shown, rule) = refused(&home);
     assert!(shown.contains(&format!("{gone} is not an approver any more")), "{shown}");
-    assert_eq!(rule, Rule::SignerQuorum);
+    assert_eq!(rule, ErrorCode::SignerQuorum);
 }
 
 /// Some machines have no battery for their clock.
@@ -293,8 +293,8 @@ fn a_machine_that_believes_it_is_1970_signs_nothing() {
     let signer = home.open_at(|| Timestamp::EPOCH).unwrap();
     let error = medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, Rule::SignerClock);
-    refused_by(finish(&signer, TWO, SIGN).0, Rule::SignerClock);
+    assert_eq!(refusal.rule, ErrorCode::SignerClock);
+    refused_by(finish(&signer, TWO, SIGN).0, ErrorCode::SignerClock);
     drop(signer);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
     assert!(signatures(&visited, transfer).is_some());
@@ -305,7 +305,7 @@ fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
     let home = SignerHome::offline();
     let signer = home.open_at(mistyped_date).unwrap();
     medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
-    refused_by(finish(&signer, TWO, "").0, Rule::SignerCheckpointStale);
+    refused_by(finish(&signer, TWO, "").0, ErrorCode::SignerCheckpointStale);
     signer.close().unwrap();
     drop(signer);
     visit(&home, TWO, "").0.unwrap();
@@ -327,7 +327,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
         let visited = visit(home, TWO, SIGN).0.unwrap();
         let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
         let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-        assert_eq!(refusal.rule, Rule::SignerClock, "{refusal}");
+        assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
     };
     refused(&home);
     home.ledger.grow(1);
@@ -371,7 +371,7 @@ fn a_time_lock_passes_while_nobody_visits() {
     let late = visit(&home, TWO, SIGN).0.unwrap();
     let reply = late.answer(&Order::SignAlone { transfer, attempt: 1 });
     let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-    assert_eq!(refusal.rule, Rule::TimeLock);
+    assert_eq!(refusal.rule, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
     let (before, after) = entries.split_at(then);
     let medium = lines(&[
@@ -405,9 +405,9 @@ fn a_visit_gives_the_same_signatures_after_any_power_cut() {
 #[test]
 fn only_key_custodians_can_visit_a_signer() {
     let home = SignerHome::offline();
-    refused_by(visit(&home, [KEY_CUSTODIANS[0], MAKER], "").0, Rule::RoleMissing);
+    refused_by(visit(&home, [KEY_CUSTODIANS[0], MAKER], "").0, ErrorCode::RoleMissing);
     let connected = SignerHome::connected();
-    refused_by(visit(&connected, TWO, "").0, Rule::VisitInvalid);
+    refused_by(visit(&connected, TWO, "").0, ErrorCode::VisitInvalid);
 }
 
 /// A log of 25 hours is too old.
@@ -419,8 +419,8 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
         home.ledger.witnessed_at(&[Timestamp::from_micros(now - hours * 3_600_000_000); 2])
     };
     let bring = |checkpoint: &str| bring(&home, &with(&home.ledger, checkpoint), TWO, "").0;
-    refused_by(bring(&cosigned(25)), Rule::SignerCheckpointStale);
-    refused_by(bring(&home.ledger.witnessed_by(1)), Rule::SignerNotCovered);
+    refused_by(bring(&cosigned(25)), ErrorCode::SignerCheckpointStale);
+    refused_by(bring(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotCovered);
     // A signer with a network would already refuse this one.
     bring(&cosigned(23)).unwrap();
 }
@@ -442,10 +442,10 @@ fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
 
 /// Checks that the signer works again only after a quorum has released it.
 fn release_by_quorum(home: &mut SignerHome) {
-    refused_by(visit(home, TWO, "").0, Rule::VisitRollback);
+    refused_by(visit(home, TWO, "").0, ErrorCode::VisitRollback);
     let quarantined = Quarantined { person: OLA, reason: "a new disk".to_owned() };
     home.ledger.run(Command::QuarantineSigner { signer: home.me, quarantined });
-    refused_by(visit(home, TWO, "").0, Rule::SignerQuarantined);
+    refused_by(visit(home, TWO, "").0, ErrorCode::SignerQuarantined);
     let subject = ReleaseSigner { signer: home.me }.into();
     agree(&mut home.ledger, subject);
 }
@@ -473,7 +473,7 @@ fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
         let visited = visit(&home, TWO, "").0.unwrap();
         let reply = visited.answer(&Order::Abstain { transfer });
         let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
-        assert_eq!(refusal.rule, Rule::SignerAttemptConsumed);
+        assert_eq!(refusal.rule, ErrorCode::SignerAttemptConsumed);
         home.ledger.run(Command::RecordVisit(visited));
     }
 }
@@ -512,7 +512,7 @@ fn a_medium_with_another_log_or_an_endless_line_is_refused() {
     let signer = home.try_open().unwrap();
     let error = medium::read(&signer, whole(&other.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { verified: 0, refusal } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, Rule::SignerGenesis);
+    assert_eq!(refusal.rule, ErrorCode::SignerGenesis);
     // Spaces are allowed, but so many would fill the memory.
     let endless = " ".repeat(MAX_BODY) + &whole(&home.ledger);
     let error = medium::read(&signer, endless.as_bytes()).unwrap_err();
@@ -529,7 +529,7 @@ fn a_medium_with_another_history_or_with_orders_is_refused() {
     medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, Rule::SignerLogFork);
+    assert_eq!(refusal.rule, ErrorCode::SignerLogFork);
     let order = lines(&[Order::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, order.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");

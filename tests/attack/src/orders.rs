@@ -8,7 +8,7 @@ use strongroom_chains::{
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
-    Bytes, Head, Rule, Spends, Timestamp, TransferId,
+    Bytes, Head, ErrorCode, Spends, Timestamp, TransferId,
     key::ActiveKey,
     protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
     statement,
@@ -37,8 +37,8 @@ fn outcome(reply: &Reply) -> &'static str {
         Reply::Refused(refusal) => refusal.rule.id(),
         Reply::Corrupt { reason, .. } => {
             let rule =
-                reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<Rule>().ok());
-            rule.map_or("stops", Rule::id)
+                reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<ErrorCode>().ok());
+            rule.map_or("stops", ErrorCode::id)
         }
         Reply::WitnessConflict { .. } => "witness conflict",
         Reply::Unavailable { .. } => "unavailable",

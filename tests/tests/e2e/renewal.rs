@@ -5,7 +5,7 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 use strongroom_commands::{checkpoints::CheckpointSigner as _, signers::HeadSigner as _};
 use strongroom_domain::{
-    Bytes, Network, Rule,
+    Bytes, Network, ErrorCode,
     protocol::{Order, Reply, SignedHead},
     statement,
 };
@@ -141,7 +141,7 @@ fn the_log_goes_on_with_new_keys() {
     }
     let reply = cosign_as_thief(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(
-        matches!(&reply, Reply::Refused(refusal) if refusal.rule == Rule::SignerCheckpoint),
+        matches!(&reply, Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
         "{reply:?}"
     );
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
 use strongroom_domain::charter::{Enrolment, Link, TlsPublicKey};
 use strongroom_domain::protocol::{Order, Reply, Work};
-use strongroom_domain::{Bytes, Digest, Refusal, Rule, SignerId};
+use strongroom_domain::{Bytes, Digest, Refusal, ErrorCode, SignerId};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Sealer;
 use strongroom_signer::identity::Identity;
@@ -148,7 +148,7 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
             answering.await
         }
         Order::Step { work: Work::Reserves { .. }, .. } if faults.refuses_reserves() => {
-            let refusal = Refusal::new(Rule::SignerKey, REFUSAL);
+            let refusal = Refusal::new(ErrorCode::SignerKey, REFUSAL);
             serde_json::to_vec(&Reply::Refused(refusal)).unwrap()
         }
         Order::Step { work: Work::Attempt { .. }, round: 2, .. } if faults.spoils_part() => {

@@ -15,7 +15,7 @@ use strongroom_domain::transfer::{
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
-    Amount, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, Txid, decide,
+    Amount, Command, Event, Refusal, ErrorCode, Spends, State, Stream, Timestamp, Txid, decide,
 };
 use strongroom_domain_testkit::builders;
 
@@ -104,7 +104,7 @@ impl Append {
         now: Timestamp,
     ) -> Result<(Command, Vec<(Stream, Event)>), Refusal> {
         let Some(command) = self.command(state, now) else {
-            return Err(Refusal::new(Rule::TransferState, "there is nothing to say"));
+            return Err(Refusal::new(ErrorCode::TransferState, "there is nothing to say"));
         };
         let events = match self {
             Self::SayApproved { transfer } => say_approved(transfer),
@@ -181,7 +181,7 @@ impl Append {
                 let refused = AttemptRefused {
                     attempt: attempt(state, transfer)?.0,
                     signer: cast::signer(signer),
-                    rule: Rule::SignerExpired,
+                    rule: ErrorCode::SignerExpired,
                     reason: "it does not sign".to_owned(),
                 };
                 Command::RecordRefusal { transfer: cast::transfer(transfer), refused }

@@ -16,7 +16,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_domain::protocol::Reply;
 use strongroom_domain::transfer::Transfer;
-use strongroom_domain::{Refusal, Rule, SignerId};
+use strongroom_domain::{Refusal, ErrorCode, SignerId};
 use strongroom_domain_testkit::repetitions::part_or_all;
 
 /// The only transfer.
@@ -276,12 +276,12 @@ impl Honest {
         let Some(ground) = ground.filter(allows) else {
             let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));
             return Err(refused(
-                refusal.unwrap_or_else(|| Refusal::new(Rule::SignerExpired, "it is over")),
+                refusal.unwrap_or_else(|| Refusal::new(ErrorCode::SignerExpired, "it is over")),
             ));
         };
         if !holder.signs(signer, ground, moment.tick, self.flaw) {
             let reason = "it abstained, or another attempt was consumed";
-            return Err(refused(Refusal::new(Rule::SignerAttemptConsumed, reason)));
+            return Err(refused(Refusal::new(ErrorCode::SignerAttemptConsumed, reason)));
         }
         moment.unfounded |= !ground.stands(moment.tick, holder.is_in_time(ground));
         holder.consume(log, ground);

@@ -81,17 +81,17 @@ fn every_state_of_a_key_has_its_step() {
 
 #[test]
 fn the_server_waits_only_for_refusals_that_end_by_themselves() {
-    for rule in Rule::ALL {
+    for rule in ErrorCode::ALL {
         let stop = stop_after_reply(A, Reply::Refused(Refusal::new(*rule, "reason")));
         let passes = [
-            Rule::SignerLogBehind,
-            Rule::SignerNotCovered,
-            Rule::SignerCheckpointStale,
-            Rule::SignerClock,
+            ErrorCode::SignerLogBehind,
+            ErrorCode::SignerNotCovered,
+            ErrorCode::SignerCheckpointStale,
+            ErrorCode::SignerClock,
         ];
         if passes.contains(rule) {
             assert!(matches!(stop, Stop::Wait(_)), "{rule}");
-        } else if *rule == Rule::SignerProtocol {
+        } else if *rule == ErrorCode::SignerProtocol {
             assert!(matches!(stop, Stop::Restart(_)), "{rule}");
         } else {
             assert!(matches!(stop, Stop::Fail { .. }), "{rule}");

@@ -1,7 +1,7 @@
 //! The connection to a signer, whose side the tests play themselves.
 
 use super::*;
-use strongroom_domain::{Refusal, Rule};
+use strongroom_domain::{Refusal, ErrorCode};
 use tokio::io::{DuplexStream, duplex};
 
 fn pair() -> (Link, DuplexStream) {
@@ -26,7 +26,7 @@ async fn answer(peer: &mut DuplexStream, id: u64, reply: &Reply) {
 }
 
 fn refused(reason: &str) -> Reply {
-    Reply::Refused(Refusal::new(Rule::SignerProtocol, reason))
+    Reply::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
 }
 
 #[tokio::test]

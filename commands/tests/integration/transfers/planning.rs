@@ -13,7 +13,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::transfer::{AttemptAuthorised, TransferRequest};
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
-    AddressPath, Amount, Command, Intent, KeyId, Network, Rule, Spends, State,
+    AddressPath, Amount, Command, Intent, KeyId, Network, ErrorCode, Spends, State,
 };
 use strongroom_domain_testkit::names::MAKER;
 
@@ -320,7 +320,7 @@ async fn the_ledger_accepts_one_of_two_plans_for_the_same_utxo() {
     assert!(bus.run(again).await.events.is_empty());
     let refused = bus.try_run(authorise(&second_intent, second_plan, key, frost)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
-    assert_eq!(refusal.rule, Rule::WalletReserved);
+    assert_eq!(refusal.rule, ErrorCode::WalletReserved);
 }
 
 #[tokio::test]
@@ -340,7 +340,7 @@ async fn only_one_of_two_plans_for_an_account_nonce_is_accepted() {
     bus.run(authorise(&first_intent, first_plan, key, hsm)).await;
     let refused = bus.try_run(authorise(&second_intent, second_plan, key, hsm)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
-    assert_eq!(refusal.rule, Rule::WalletReserved);
+    assert_eq!(refusal.rule, ErrorCode::WalletReserved);
     let again = plan(&bus, &second_intent, cheap).unwrap();
     assert_eq!(again.1, Spends::AccountNonce(1));
     bus.run(authorise(&second_intent, again, key, hsm)).await;

@@ -9,7 +9,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_domain::key::Confirmed;
 use strongroom_domain::protocol::Reply;
-use strongroom_domain::{Bytes, Digest, Head, Refusal, Rule, SignerId, Timestamp};
+use strongroom_domain::{Bytes, Digest, Head, Refusal, ErrorCode, SignerId, Timestamp};
 use uuid::Uuid;
 
 const A: SignerId = SignerId(Uuid::from_u128(1));
@@ -19,29 +19,29 @@ const HOLDERS: [SignerId; 3] = [A, B, C];
 
 #[test]
 fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
-    for rule in Rule::ALL {
+    for rule in ErrorCode::ALL {
         let refusal = Refusal::new(*rule, "reason");
         let failure = signer_failure(A, Reply::Refused(refusal.clone()));
         let temporary = [
-            Rule::SignerLogBehind,
-            Rule::SignerNotCovered,
-            Rule::SignerCheckpointStale,
-            Rule::SignerProtocol,
-            Rule::SignerClock,
-            Rule::TransferState,
-            Rule::AttemptState,
-            Rule::Frozen,
-            Rule::TimeLock,
-            Rule::SignerQuarantined,
-            Rule::CustodianApproved,
-            Rule::ClearanceMissing,
+            ErrorCode::SignerLogBehind,
+            ErrorCode::SignerNotCovered,
+            ErrorCode::SignerCheckpointStale,
+            ErrorCode::SignerProtocol,
+            ErrorCode::SignerClock,
+            ErrorCode::TransferState,
+            ErrorCode::AttemptState,
+            ErrorCode::Frozen,
+            ErrorCode::TimeLock,
+            ErrorCode::SignerQuarantined,
+            ErrorCode::CustodianApproved,
+            ErrorCode::ClearanceMissing,
         ];
         let about_the_log = [
-            Rule::LogUnlawful,
-            Rule::SignerLogFork,
-            Rule::SignerVersion,
-            Rule::SignerGenesis,
-            Rule::SignerCheckpoint,
+            ErrorCode::LogUnlawful,
+            ErrorCode::SignerLogFork,
+            ErrorCode::SignerVersion,
+            ErrorCode::SignerGenesis,
+            ErrorCode::SignerCheckpoint,
         ];
         if temporary.contains(rule) {
             assert!(matches!(failure, SignerFailure::Retry(_)), "{rule}");

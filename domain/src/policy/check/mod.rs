@@ -6,7 +6,7 @@ use super::{
     Visits,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, Network, Refusal, Rule, Token, statement};
+use crate::{Asset, Network, Refusal, ErrorCode, Token, statement};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -26,7 +26,7 @@ const MAX_TOKENS: usize = 1_000;
 const MAX_DECIMALS: u8 = 38;
 
 pub(super) fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::PolicyInvalid.refuse(reason)
+    ErrorCode::PolicyInvalid.refuse(reason)
 }
 
 impl Policy {

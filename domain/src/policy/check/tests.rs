@@ -1,7 +1,7 @@
 //! Tests which policies are refused, because they could surprise somebody.
 
 use crate::{
-    Amount, Rule,
+    Amount, ErrorCode,
     policy::{tests::inputs::*, *},
 };
 
@@ -70,11 +70,11 @@ fn each_contract_is_one_token_and_the_native_asset_is_none() {
     let refused = |policy: &Policy| policy.check().map_err(|refusal| refusal.rule);
     let mut twice = policy.clone();
     admit(&mut twice, "usdt", "0xAB");
-    assert_eq!(refused(&twice), Err(Rule::PolicyInvalid));
+    assert_eq!(refused(&twice), Err(ErrorCode::PolicyInvalid));
     let mut native = policy.clone();
     let token = native.tokens.0.remove(&usdc).expect("admitted");
     native.tokens.0.insert(ETH, token.clone());
-    assert_eq!(refused(&native), Err(Rule::PolicyInvalid));
+    assert_eq!(refused(&native), Err(ErrorCode::PolicyInvalid));
     // Many contracts have the same address on several networks, and are different tokens.
     policy.tokens.0.insert("polygon/usdc".parse().expect("an asset"), token);
     assert_eq!(policy.check(), Ok(()));
@@ -279,7 +279,7 @@ fn values_beyond_a_limit_are_refused() {
     for (n, change) in changes.iter().enumerate() {
         let mut policy = sound();
         change(&mut policy);
-        assert_eq!(policy.check().map_err(|refusal| refusal.rule), Err(Rule::PolicyInvalid), "{n}");
+        assert_eq!(policy.check().map_err(|refusal| refusal.rule), Err(ErrorCode::PolicyInvalid), "{n}");
     }
 }
 

@@ -2,7 +2,7 @@
 //! opened, these become lists of people.
 
 use super::{Label, QuantityError};
-use crate::{PersonId, Refusal, Rule};
+use crate::{PersonId, Refusal, ErrorCode};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -88,21 +88,21 @@ impl Quorums {
             let needed = usize::from(part.approvals);
             let people = part.group.len();
             if needed == 0 || !GROUP_SIZE.contains(&people) || needed > people {
-                return Rule::PolicyInvalid.refuse(format!(
+                return ErrorCode::PolicyInvalid.refuse(format!(
                     "a part of a quorum is 2 to 10 people, of whom 1 or more must approve; this \
                      one asks {needed} of {people}"
                 ));
             }
         }
         if self.approvals() < MIN_APPROVALS {
-            return Rule::PolicyInvalid.refuse(format!(
+            return ErrorCode::PolicyInvalid.refuse(format!(
                 "two people or more must approve; this asks {} of them",
                 self.approvals()
             ));
         }
         if !self.still_possible_without(&BTreeSet::new()) {
             let reason = "the groups have too few people to meet it together";
-            return Rule::PolicyInvalid.refuse(reason);
+            return ErrorCode::PolicyInvalid.refuse(reason);
         }
         Ok(())
     }

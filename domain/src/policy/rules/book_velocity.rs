@@ -3,7 +3,7 @@
 
 use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, PersonId, Rule, State, Timestamp, TransferId, policy::evaluate::fits_some,
+    ClientId, PersonId, ErrorCode, State, Timestamp, TransferId, policy::evaluate::fits_some,
     usage::CountedFor,
 };
 use std::collections::BTreeMap;
@@ -92,7 +92,7 @@ impl Policy {
         self.rules.iter().any(|rule| matches!(rule.demand, Demand::BookVelocity(_)))
     }
 
-    /// Refuses with [`Rule::Policy`] if `debits` would exceed a limit at `now`, or if a limit by value lacks a price.
+    /// Refuses with [`ErrorCode::Policy`] if `debits` would exceed a limit at `now`, or if a limit by value lacks a price.
     ///
     /// As for withdrawals, a rule's assets select what is added up, and its whole scope selects what is limited.
     pub(crate) fn check_book_velocity(
@@ -130,7 +130,7 @@ impl Policy {
                     .chain(amounts);
                 if let Err(reason) = self.check_sum(state, limit, all, now) {
                     let whose = whose(&group);
-                    return Rule::Policy.refuse(format!("{id} (book-velocity){whose}: {reason}"));
+                    return ErrorCode::Policy.refuse(format!("{id} (book-velocity){whose}: {reason}"));
                 }
             }
         }

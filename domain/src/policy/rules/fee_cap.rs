@@ -67,7 +67,7 @@ impl RuleParameters for FeeCap {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Amount, Network, Rule,
+        Amount, Network, ErrorCode,
         policy::{tests::inputs::*, *},
         statement::policy_facts,
     };
@@ -101,7 +101,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.intent.fee_cap = Amount::new(11);
         input.is_refused(&policy([]), "c-fee");
-        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, Rule::FeeCap);
+        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, ErrorCode::FeeCap);
         input.intent.fee_cap = Amount::ZERO;
         let mut uncapped = policy([]);
         uncapped.rules.remove(2);

@@ -17,7 +17,7 @@ impl RuleKind for Forbid {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Rule,
+        ErrorCode,
         policy::{tests::inputs::*, *},
     };
 
@@ -28,6 +28,6 @@ mod tests {
         input.is_refused(&forbidden, "x-forbid");
         forbidden.rules.rotate_right(1);
         input.is_refused(&forbidden, "x-forbid");
-        assert_eq!(input.ask(&forbidden).allowed().unwrap_err().rule, Rule::Policy);
+        assert_eq!(input.ask(&forbidden).allowed().unwrap_err().rule, ErrorCode::Policy);
     }
 }

@@ -17,7 +17,7 @@ impl RuleKind for MakerNotChecker {
 #[cfg(test)]
 mod tests {
     use crate::{
-        PersonId, Rule,
+        PersonId, ErrorCode,
         policy::{tests::inputs::*, *},
     };
 
@@ -29,6 +29,6 @@ mod tests {
         input.maker = PersonId(id(1));
         input.is_refused(&asks_everybody, "maker-not-checker");
         input.passes(&policy([rule("x-mnc", Demand::MakerNotChecker)]));
-        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, Rule::MakerChecker);
+        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, ErrorCode::MakerChecker);
     }
 }

@@ -26,7 +26,7 @@ pub use tiers::{MAX_STEPS, Measure, Step};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
-use crate::{ClientId, PersonId, Rule};
+use crate::{ClientId, PersonId, ErrorCode};
 use prelude::*;
 use std::fmt;
 
@@ -134,10 +134,10 @@ macro_rules! rules {
             }
 
             /// Returns the id under which rules of this kind refuse a transfer.
-            pub const fn refusal(self) -> Rule {
+            pub const fn refusal(self) -> ErrorCode {
                 match self {
-                    $(Self::$Switch => Rule::$switch_refusal,)*
-                    $(Self::$Rule => Rule::$refusal,)*
+                    $(Self::$Switch => ErrorCode::$switch_refusal,)*
+                    $(Self::$Rule => ErrorCode::$refusal,)*
                 }
             }
         }
@@ -231,7 +231,7 @@ rules! {
         destinations: Label,
         initiators: PersonId,
     }
-    // The name in the log, the file with its type, and the `Rule` that a refusal names. A policy file
+    // The name in the log, the file with its type, and the `ErrorCode` that a refusal names. A policy file
     // has the demand under the name of its file here.
     without_parameters {
         "permit" = permit::Permit, Policy;

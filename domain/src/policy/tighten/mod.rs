@@ -5,7 +5,7 @@ use super::{
     Demand, Destination, Kind, Policy, PolicyRule, RuleKind, Upkeep,
     rules::{asks_more, is_quorum},
 };
-use crate::{Amount, Asset, Network, Refusal, Rule, Token};
+use crate::{Amount, Asset, Network, Refusal, ErrorCode, Token};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 mod tests;
 
 pub(super) fn looser<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Rule::PolicyInvalid.refuse(reason)
+    ErrorCode::PolicyInvalid.refuse(reason)
 }
 
 impl Policy {

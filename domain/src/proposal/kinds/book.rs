@@ -24,7 +24,7 @@ pub struct Booking {
 }
 
 fn invalid<T>(reason: String) -> Result<T, Refusal> {
-    Rule::BookingInvalid.refuse(reason)
+    ErrorCode::BookingInvalid.refuse(reason)
 }
 
 /// Says which of a booking's many accounts a refusal is about.
@@ -101,10 +101,10 @@ impl Booking {
 /// Refuses an amount of zero, and an account whose money isn't its client's.
 fn check_part(claim: &Claim, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
-        return Rule::AmountInvalid.refuse("its amount is zero: leave it out");
+        return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
     let Some(only_to) = &claim.only_to else { return Ok(()) };
-    Rule::AccountRestricted.refuse(format!("its money is withheld, and can only go to {only_to}"))
+    ErrorCode::AccountRestricted.refuse(format!("its money is withheld, and can only go to {only_to}"))
 }
 
 /// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account

@@ -33,7 +33,7 @@ impl Question for ConfirmOnChain {
         observers::check_open_to_officers(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";
-            return Rule::ObservationInvalid.refuse(reason);
+            return ErrorCode::ObservationInvalid.refuse(reason);
         }
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }

@@ -22,7 +22,7 @@ impl Question for CreditDifference {
         let Self { difference, amount } = *self;
         let unknown_owner = || {
             let reason = "it can't be credited, because no single address says whose it is";
-            Refusal::new(Rule::DifferenceState, reason)
+            Refusal::new(ErrorCode::DifferenceState, reason)
         };
         let surplus = state.reconciliation.surplus(difference, amount)?;
         let DifferenceKind::Balance { wallet, asset, block, address: Some(address), .. } = surplus
@@ -36,7 +36,7 @@ impl Question for CreditDifference {
         let account = credited_account(state, owner, asset)?;
         if !state.accounts.contains_key(&account) {
             let reason = format!("open the client's account in {asset} first");
-            return Rule::AccountState.refuse(reason);
+            return ErrorCode::AccountState.refuse(reason);
         }
         observers::check(state, ChainFact::Difference(difference))?;
         let seen = DepositSeen {

@@ -59,7 +59,7 @@ use serde::{Deserialize, Serialize};
 mod prelude {
     pub(super) use super::{ApprovedProposal, Question};
     pub(super) use crate::{
-        Refusal, Rule, State, Stream,
+        Refusal, ErrorCode, State, Stream,
         decision::{Decided, Events, ask},
         labels::Labelled,
         policy::Quorums,

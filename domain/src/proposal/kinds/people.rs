@@ -17,7 +17,7 @@ impl Question for PeopleChange {
                 "proof of reserves {} is open: seal or abort it before the log's keys change",
                 epoch.number
             );
-            return Rule::ReservesState.refuse(reason);
+            return ErrorCode::ReservesState.refuse(reason);
         }
         let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
         state.ask_charter(Command::ChangePeople(changed))

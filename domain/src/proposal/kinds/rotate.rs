@@ -20,7 +20,7 @@ impl Question for Rotation {
              authorised to cost, and {fee_cap} for another one",
             budget.authorised()
         );
-        Rule::RotationInvalid.refuse(reason)
+        ErrorCode::RotationInvalid.refuse(reason)
     }
 
     fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
@@ -59,16 +59,16 @@ fn check_fees(state: &State, rotation: &Rotation, holding: &Holding) -> Result<(
     let claim = state.claim(rotation.fees_from)?;
     if claim.asset != holding.network.native_asset() {
         let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
-        return Rule::RotationInvalid.refuse(reason);
+        return ErrorCode::RotationInvalid.refuse(reason);
     }
     if rotation.fee_cap.is_zero() {
-        return Rule::RotationInvalid.refuse("the fee cap is 0, but every network takes a fee");
+        return ErrorCode::RotationInvalid.refuse("the fee cap is 0, but every network takes a fee");
     }
     Ok(())
 }
 
 fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
-    let refuse = |reason: String| Rule::RotationInvalid.refuse(reason);
+    let refuse = |reason: String| ErrorCode::RotationInvalid.refuse(reason);
     let Rotation { wallet, successor, .. } = *rotation;
     if wallet == successor {
         return refuse("a wallet can't be its own successor".to_owned());

@@ -44,7 +44,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     if matches!(change, SignerChange::Enrol(_)) {
         if state.signers.contains_key(&id) {
             let reason = format!("there is or was a signer {id}: enrol it with another id");
-            return Rule::SignerState.refuse(reason);
+            return ErrorCode::SignerState.refuse(reason);
         }
         return Ok(());
     }
@@ -59,7 +59,7 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
         Key::Unknown | Key::Failed => false,
     };
     match state.keys.iter().find(takes_part) {
-        Some((key, _)) => Rule::SignerState
+        Some((key, _)) => ErrorCode::SignerState
             .refuse(format!("signer {id} takes part in key {key}: drop it there first")),
         None => Ok(()),
     }

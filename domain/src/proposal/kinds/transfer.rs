@@ -202,7 +202,7 @@ pub(super) fn quorums_under_way(
     id: TransferId,
     governance: Quorums,
 ) -> Result<Quorums, Refusal> {
-    let unknown = || Refusal::new(Rule::TransferState, "there is no such transfer under way");
+    let unknown = || Refusal::new(ErrorCode::TransferState, "there is no such transfer under way");
     let request = state.transfer(id).request().ok_or_else(unknown)?;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let charter = state.charter.in_force()?;

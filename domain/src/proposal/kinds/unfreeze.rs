@@ -25,11 +25,11 @@ impl Question for Unfreeze {
         let count = self.freezes.len();
         if !(1..=Self::MAX_FREEZES).contains(&count) {
             let reason = format!("it names {count} freezes: name 1 to {}", Self::MAX_FREEZES);
-            return Rule::CountLimit.refuse(reason);
+            return ErrorCode::CountLimit.refuse(reason);
         }
         match self.freezes.iter().find(|id| state.freezes.get(**id).is_none()) {
             None => Ok(()),
-            Some(id) => Rule::FreezeState.refuse(format!("freeze {id} is not in force: omit it")),
+            Some(id) => ErrorCode::FreezeState.refuse(format!("freeze {id} is not in force: omit it")),
         }
     }
 

@@ -37,7 +37,7 @@ impl Question for Withhold {
         if is_withheld {
             return Ok(());
         }
-        Rule::DepositState.refuse("only a deposit that waits for compliance can be withheld")
+        ErrorCode::DepositState.refuse("only a deposit that waits for compliance can be withheld")
     }
 
     /// If the deposit was withheld before, only its destination changes.
@@ -53,7 +53,7 @@ impl Question for Withhold {
         // Whoever can spend a UTXO's native coins can spend its tokens too.
         if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
             let reason = format!("decide first about deposit {token}, a token in the same output");
-            return Rule::DepositState.refuse(reason);
+            return ErrorCode::DepositState.refuse(reason);
         }
         let client = state.claim(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
@@ -61,7 +61,7 @@ impl Question for Withhold {
         if state.claim(account).is_ok_and(|claim| claim.asset != asset) {
             let reason =
                 "the deposit was held in another asset before a reorg: check the chain node";
-            return Rule::DepositState.refuse(reason);
+            return ErrorCode::DepositState.refuse(reason);
         }
         let open = account::Command::Open { client, asset };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
@@ -105,7 +105,7 @@ fn decide_in_turn(
     for command in commands {
         for event in account.decide(command)? {
             let applied = account.evolve(&event, state.time);
-            applied.map_err(|error| Refusal::new(Rule::AccountState, error.to_string()))?;
+            applied.map_err(|error| Refusal::new(ErrorCode::AccountState, error.to_string()))?;
             events = events.and(Events::one(Stream::Account(id), event));
         }
     }

@@ -92,7 +92,7 @@ fn stuck(more: Vec<TransferEvent>) -> Vec<TransferEvent> {
     attempted().into_iter().chain(sent).chain(more).collect()
 }
 
-fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<TransferEvent>, Rule> {
+fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<TransferEvent>, ErrorCode> {
     let given = given::<Transfer>(stuck(more));
     crate::Aggregate::decide(given.is(), command).map_err(|refusal| refusal.rule)
 }
@@ -100,12 +100,12 @@ fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<Transfer
 #[test]
 fn a_replacement_outbids_all_that_it_replaces_within_the_cap() {
     let next = |number, fee| Command::Authorise(attempt(number, fee));
-    assert_eq!(when_stuck(next(2, 4), vec![]), Err(Rule::AttemptState));
-    assert_eq!(when_stuck(next(3, 5), vec![]), Err(Rule::AttemptState));
-    assert_eq!(when_stuck(next(2, 11), vec![]), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(next(2, 4), vec![]), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(next(3, 5), vec![]), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(next(2, 11), vec![]), Err(ErrorCode::FeeCap));
     assert_eq!(when_stuck(next(2, 5), vec![]), Ok(vec![attempt(2, 5).into()]));
     let twice = || vec![attempt(2, 5).into(), signed(2).into()];
-    assert_eq!(when_stuck(next(3, 5), twice()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(next(3, 5), twice()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 6), twice()), Ok(vec![attempt(3, 6).into()]));
     // While the second attempt is being signed, other signers can be asked to sign one that costs
     // the same.
@@ -119,27 +119,27 @@ fn any_signed_attempt_can_be_confirmed_with_its_own_id_and_fee() {
     let being_signed = || vec![attempt(2, 5).into()];
     let first = confirmed(1, None, 4);
     assert_eq!(when_stuck(confirm(1, 4), being_signed()), Ok(vec![first.into()]));
-    assert_eq!(when_stuck(confirm(2, 5), being_signed()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(confirm(2, 5), being_signed()), Err(ErrorCode::AttemptState));
     let both = || vec![attempt(2, 5).into(), signed(2).into()];
     for (number, fee) in [(1, 4), (2, 5)] {
         let expected = confirmed(number, None, fee);
         assert_eq!(when_stuck(confirm(number, fee), both()), Ok(vec![expected.into()]));
     }
     // It must have its own fee and its own id.
-    assert_eq!(when_stuck(confirm(1, 5), both()), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(confirm(1, 5), both()), Err(ErrorCode::FeeCap));
     let mut other = confirmed(1, None, 4);
     other.transaction = "id2".into();
-    assert_eq!(when_stuck(Command::Confirm(other), both()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(Command::Confirm(other), both()), Err(ErrorCode::AttemptState));
 }
 
 #[test]
 fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
     let fail = || Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
-    assert_eq!(when_stuck(fail(), vec![]), Err(Rule::TransferState));
-    assert_eq!(when_stuck(fail(), vec![attempt(2, 5).into()]), Err(Rule::TransferState));
+    assert_eq!(when_stuck(fail(), vec![]), Err(ErrorCode::TransferState));
+    assert_eq!(when_stuck(fail(), vec![attempt(2, 5).into()]), Err(ErrorCode::TransferState));
     assert_eq!(
         when_stuck(fail(), vec![cancellation_approved().into(), cancel(2, 5).into()]),
-        Err(Rule::TransferState)
+        Err(ErrorCode::TransferState)
     );
 }
 
@@ -149,23 +149,23 @@ fn a_payment_is_cancelled_without_a_quorum_until_it_is_signed() {
     let signing = given::<Transfer>(attempted()).when(cancelled()).then([cancel(2, 3).into()]);
     // Signers that abstained still sign the cancellation, so from now on abstentions prove nothing.
     let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
-    assert_eq!(crate::Aggregate::decide(&signing, fail).unwrap_err().rule, Rule::TransferState);
-    assert_eq!(when_stuck(cancelled(), vec![]), Err(Rule::TransferState));
+    assert_eq!(crate::Aggregate::decide(&signing, fail).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(when_stuck(cancelled(), vec![]), Err(ErrorCode::TransferState));
 }
 
 #[test]
 fn a_signed_payment_is_cancelled_by_its_quorum_only() {
     let command = |fee| add_return(cancel(2, fee));
-    assert_eq!(when_stuck(command(5), vec![]), Err(Rule::TransferState));
+    assert_eq!(when_stuck(command(5), vec![]), Err(ErrorCode::TransferState));
     let agreed = || vec![cancellation_approved().into()];
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
     // It must cost more than the payment, and no more than the cap.
-    for (fee, rule) in [(4, Rule::AttemptState), (11, Rule::FeeCap)] {
+    for (fee, rule) in [(4, ErrorCode::AttemptState), (11, ErrorCode::FeeCap)] {
         assert_eq!(when_stuck(command(fee), agreed()), Err(rule));
     }
     // After that, no payment can follow.
     let pay = Command::Authorise(attempt(2, 5));
-    assert_eq!(when_stuck(pay, agreed()), Err(Rule::TransferState));
+    assert_eq!(when_stuck(pay, agreed()), Err(ErrorCode::TransferState));
 }
 
 #[test]
@@ -173,29 +173,29 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
     let cancelled = || vec![cancellation_approved().into(), cancel(2, 5).into(), signed(2).into()];
     let end = |number, fee| Command::Abandon(abandoned(number, fee));
     assert_eq!(when_stuck(end(2, 5), cancelled()), Ok(vec![abandoned(2, 5).into()]));
-    assert_eq!(when_stuck(end(2, 6), cancelled()), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(end(2, 6), cancelled()), Err(ErrorCode::FeeCap));
     // A payment is not a cancellation, and the reverse.
-    assert_eq!(when_stuck(end(1, 4), cancelled()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(end(1, 4), cancelled()), Err(ErrorCode::AttemptState));
     let confirm = |number| Command::Confirm(confirmed(number, None, 4));
-    assert_eq!(when_stuck(confirm(2), cancelled()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(confirm(2), cancelled()), Err(ErrorCode::AttemptState));
     // The cancellation came too late.
     assert_eq!(when_stuck(confirm(1), cancelled()), Ok(vec![confirmed(1, None, 4).into()]));
     let over: Vec<_> = cancelled().into_iter().chain([abandoned(2, 5).into()]).collect();
-    assert_eq!(when_stuck(confirm(1), over.clone()), Err(Rule::TransferState));
-    assert_eq!(when_stuck(Command::Authorise(attempt(3, 6)), over), Err(Rule::TransferState));
+    assert_eq!(when_stuck(confirm(1), over.clone()), Err(ErrorCode::TransferState));
+    assert_eq!(when_stuck(Command::Authorise(attempt(3, 6)), over), Err(ErrorCode::TransferState));
 }
 
 #[test]
 fn a_child_and_its_parent_share_the_fee_cap() {
     let command = add_return;
     assert_eq!(when_stuck(command(child(1, 2, 6)), vec![]), Ok(vec![child(1, 2, 6).into()]));
-    assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(ErrorCode::FeeCap));
     // Only a signed payment can have a child.
-    assert_eq!(when_stuck(command(child(2, 2, 1)), vec![]), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(command(child(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
     let with_child = || vec![child(1, 2, 3).into(), signed(2).into()];
-    assert_eq!(when_stuck(command(child(2, 3, 1)), with_child()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(command(child(2, 3, 1)), with_child()), Err(ErrorCode::AttemptState));
     // Another child replaces the first one, and must cost more.
-    assert_eq!(when_stuck(command(child(1, 3, 3)), with_child()), Err(Rule::AttemptState));
+    assert_eq!(when_stuck(command(child(1, 3, 3)), with_child()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(command(child(1, 3, 4)), with_child()), Ok(vec![child(1, 3, 4).into()]));
     // A replacement must cost more than the payment alone, because the child becomes invalid with
     // it.
@@ -207,9 +207,9 @@ fn a_child_and_its_parent_share_the_fee_cap() {
 fn a_payment_is_confirmed_together_with_its_child() {
     let with_child = || vec![child(1, 2, 3).into(), signed(2).into()];
     let confirm = |child, fee| Command::Confirm(confirmed(1, child, fee));
-    assert_eq!(when_stuck(confirm(None, 4), with_child()), Err(Rule::AttemptState));
-    assert_eq!(when_stuck(confirm(Some(3), 4), with_child()), Err(Rule::AttemptState));
-    assert_eq!(when_stuck(confirm(Some(2), 8), with_child()), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(confirm(None, 4), with_child()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm(Some(3), 4), with_child()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm(Some(2), 8), with_child()), Err(ErrorCode::FeeCap));
     assert_eq!(
         when_stuck(confirm(Some(2), 7), with_child()),
         Ok(vec![confirmed(1, Some(2), 7).into()])
@@ -221,10 +221,10 @@ fn a_payment_is_confirmed_together_with_its_child() {
 fn a_raised_fee_cap_applies_at_once() {
     let raise = |fee_cap| FeeCapRaised { proposal: QUESTION, fee_cap: Amount::new(fee_cap) };
     let command = |fee_cap| Command::RaiseFeeCap(raise(fee_cap));
-    assert_eq!(when_stuck(command(10), vec![]), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::FeeCap));
     assert_eq!(when_stuck(command(20), vec![]), Ok(vec![raise(20).into()]));
     let next = || Command::Authorise(attempt(2, 11));
-    assert_eq!(when_stuck(next(), vec![]), Err(Rule::FeeCap));
+    assert_eq!(when_stuck(next(), vec![]), Err(ErrorCode::FeeCap));
     let raised = || vec![raise(20).into()];
     assert_eq!(when_stuck(next(), raised()), Ok(vec![attempt(2, 11).into()]));
     let given = given::<Transfer>(stuck(raised()));
@@ -249,7 +249,7 @@ fn any_transaction_can_confirm_after_a_reorganisation() {
     let second = confirmed(2, None, 5);
     assert_eq!(when_stuck(Command::Confirm(second.clone()), signed), Ok(vec![second.into()]));
     let command = || add_return(cancel(3, 5));
-    assert_eq!(when_stuck(command(), undone()), Err(Rule::TransferState));
+    assert_eq!(when_stuck(command(), undone()), Err(ErrorCode::TransferState));
     let agreed = undone().into_iter().chain([cancellation_approved().into()]).collect();
     assert_eq!(when_stuck(command(), agreed), Ok(vec![cancel(3, 5).into()]));
 }

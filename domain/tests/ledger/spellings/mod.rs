@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::{any::type_name, fmt::Display, fs};
 use strongroom_domain::{
-    AccountId, Actor, ClearanceId, ClientId, DepositId, KeyId, Network, PersonId, ProposalId, Rule,
+    AccountId, Actor, ClearanceId, ClientId, DepositId, KeyId, Network, PersonId, ProposalId, ErrorCode,
     SignerId, Stream, TransferId, WalletId,
     clearance::Check,
     labels::Labelled,
@@ -58,7 +58,7 @@ impl TypeSpellings {
 fn generated_types() -> Vec<TypeSpellings> {
     vec![
         TypeSpellings::from_values(&Network::ALL),
-        TypeSpellings::from_values(Rule::ALL),
+        TypeSpellings::from_values(ErrorCode::ALL),
         TypeSpellings::from_serde_error::<Subject>("enum"),
         TypeSpellings::from_serde_error::<Demand>("enum"),
         TypeSpellings::from_serde_error::<Kind>("enum"),

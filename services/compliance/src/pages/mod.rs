@@ -32,7 +32,7 @@ use strongroom_console::{
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
-use strongroom_domain::{PersonId, Refusal, Rule, Timestamp, charter::Role};
+use strongroom_domain::{PersonId, Refusal, ErrorCode, Timestamp, charter::Role};
 use strongroom_worker::StepError;
 
 use background::ListEntries;
@@ -114,7 +114,7 @@ impl FromRequestParts<Site> for Officer {
         }
         if !caller.roles.contains(&Role::Compliance) {
             let reason = "only people with the role compliance see these pages";
-            return Err(Failure::from(Refusal::new(Rule::RoleMissing, reason)).into());
+            return Err(Failure::from(Refusal::new(ErrorCode::RoleMissing, reason)).into());
         }
         let has_stepped_up = caller.stepped_up();
         Ok(Self { site: site.clone(), person: caller.person, now: caller.at, has_stepped_up })

@@ -249,7 +249,7 @@ mod tests {
     use std::path::Path;
 
     use ed25519_dalek::SigningKey;
-    use strongroom_domain::{Refusal, Rule, charter::ML_DSA_44_KEY_BYTES};
+    use strongroom_domain::{Refusal, ErrorCode, charter::ML_DSA_44_KEY_BYTES};
 
     use super::*;
 
@@ -331,7 +331,7 @@ mod tests {
         let refusal = |governance: &str| {
             draft(&specification(governance)).err().unwrap().downcast::<Refusal>().unwrap()
         };
-        assert_eq!(refusal(&strangers).rule, Rule::QuorumUnmeetable);
+        assert_eq!(refusal(&strangers).rule, ErrorCode::QuorumUnmeetable);
         let weak = GOVERNANCE.replacen("approvals = 2", "approvals = 1", 1);
         assert!(draft(&specification(&weak)).is_err_and(|error| error.is::<Refusal>()));
     }

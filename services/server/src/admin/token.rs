@@ -14,7 +14,7 @@ use strongroom_api::{
 use strongroom_cli::{Say, wait_for};
 use strongroom_credentials::TokenId;
 use strongroom_domain::{
-    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule, Timestamp,
+    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, ErrorCode, Timestamp,
     charter::{Charter, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
@@ -143,7 +143,7 @@ impl TokenIssue {
             ),
             None => format!("the charter has no person or machine {person}"),
         };
-        Err(Refusal::new(Rule::RoleMissing, reason).into())
+        Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn read_charter(config: &Config) -> Result<Charter> {
         for (_, event) in &entry.events {
             let Event::Charter(event) = event else { continue };
             let evolved = charter.evolve(event, entry.time);
-            evolved.map_err(|error| Refusal::new(Rule::CharterState, error.to_string()))?;
+            evolved.map_err(|error| Refusal::new(ErrorCode::CharterState, error.to_string()))?;
         }
         Ok(())
     })?;

@@ -21,7 +21,7 @@ use strongroom_domain::transfer::{Lapsed, Move, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
-    ProposalId, Rule, Spends, Stream, Timestamp, TransferId, WalletId,
+    ProposalId, ErrorCode, Spends, Stream, Timestamp, TransferId, WalletId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -330,7 +330,7 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
             bus.execute(Request::new(command, Actor::Worker))
         };
         let Err(CommandError::Refused(refusal)) = report(51).await else { panic!("committed") };
-        assert_eq!(refusal.rule, Rule::SignerIntentMismatch);
+        assert_eq!(refusal.rule, ErrorCode::SignerIntentMismatch);
         report(50).await.unwrap();
     });
 }

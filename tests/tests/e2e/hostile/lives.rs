@@ -15,7 +15,7 @@ use strongroom_domain::protocol::{Order, Reply};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
-    Command, FreezeId, Network, ProposalId, Rule, Spends, Timestamp, TransferId,
+    Command, FreezeId, Network, ProposalId, ErrorCode, Spends, Timestamp, TransferId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -167,7 +167,7 @@ fn a_signer_does_not_abstain_from_a_consumed_transfer() {
     link.cover(&alone);
     let reply = link.ask(&Order::Abstain { transfer });
     assert!(
-        matches!(&reply, Reply::Refused(refusal) if refusal.rule == Rule::SignerAttemptConsumed)
+        matches!(&reply, Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConsumed)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();

@@ -11,7 +11,7 @@ use strongroom_commands::CommandError;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::observation::ChainFact;
-use strongroom_domain::{Asset, DepositId, FundsModel, Network, Rule, SignatureKind};
+use strongroom_domain::{Asset, DepositId, FundsModel, Network, ErrorCode, SignatureKind};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
@@ -361,7 +361,7 @@ fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[Abandoned
             let result = log.claim_unpaid(payment.transfer.parse().unwrap());
             let is_refused = matches!(
                 &result,
-                Err(CommandError::Refused(refusal)) if refusal.rule == Rule::ObserversMissing
+                Err(CommandError::Refused(refusal)) if refusal.rule == ErrorCode::ObserversMissing
             );
             let network = payment.network();
             assert!(is_refused, "{network}: an invented cancellation gave {result:?}");

@@ -8,16 +8,16 @@ mod rounds;
 mod story;
 mod tests;
 
-use strongroom_domain::Rule;
+use strongroom_domain::ErrorCode;
 use strongroom_domain::protocol::Reply;
 
 /// What a signer must do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Expected {
     /// Refuse by this rule and continue.
-    Refused(Rule),
+    Refused(ErrorCode),
     /// Name this rule, and refuse everything until a restart.
-    Stops(Rule),
+    Stops(ErrorCode),
     /// Report that its data or the order is damaged.
     Corrupt,
     /// Close the connection, or refuse to start.
@@ -49,7 +49,7 @@ macro_rules! group {
             cases: &[$(Case {
                 id: $id,
                 tried: $tried,
-                answer: super::Expected::$how $((strongroom_domain::Rule::$rule))?,
+                answer: super::Expected::$how $((strongroom_domain::ErrorCode::$rule))?,
             }),*],
         }
     };

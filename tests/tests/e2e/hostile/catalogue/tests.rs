@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use strongroom_domain::Rule;
+use strongroom_domain::ErrorCode;
 
 use super::{Expected, cases, groups};
 
@@ -92,7 +92,7 @@ fn each_case_of_the_catalogue_has_a_test() {
 
 #[test]
 fn the_catalogue_has_a_case_for_each_rule_of_a_signer() {
-    let provoked = |rule: &Rule| {
+    let provoked = |rule: &ErrorCode| {
         cases().any(|case| {
             matches!(
                 case.answer,
@@ -100,7 +100,7 @@ fn the_catalogue_has_a_case_for_each_rule_of_a_signer() {
             )
         })
     };
-    let rules = Rule::ALL.iter().filter(|rule| rule.id().starts_with("signer-"));
+    let rules = ErrorCode::ALL.iter().filter(|rule| rule.id().starts_with("signer-"));
     let missing: Vec<_> = rules.filter(|rule| !provoked(rule)).collect();
     assert!(missing.is_empty(), "no case provokes {missing:?}");
 }

@@ -15,7 +15,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{
     SignerId,
-    protocol::{LogEntry, Order},
+    protocol::{LogEntry, SignerRequest},
 };
 use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::terminal_size;
@@ -182,7 +182,7 @@ impl<W: Write> Medium<W> {
         while let Some((_, checkpoint)) = self.due.pop_front_if(|(size, _)| *size <= self.position)
         {
             self.write_entries()?;
-            self.write_order(&Order::Checkpoint { checkpoint })?;
+            self.write_order(&SignerRequest::Checkpoint { checkpoint })?;
         }
         Ok(())
     }
@@ -193,11 +193,11 @@ impl<W: Write> Medium<W> {
         if entries.is_empty() {
             Ok(())
         } else {
-            self.write_order(&Order::Extend { entries, signed_head: None })
+            self.write_order(&SignerRequest::Extend { entries, signed_head: None })
         }
     }
 
-    fn write_order(&mut self, order: &Order) -> io::Result<()> {
+    fn write_order(&mut self, order: &SignerRequest) -> io::Result<()> {
         serde_json::to_writer(&mut self.out, order)?;
         self.out.write_all(b"\n")
     }
@@ -220,12 +220,12 @@ mod tests {
         }
         assert!(medium.due.is_empty());
         let lines = String::from_utf8(out).unwrap();
-        let orders = lines.lines().map(|line| serde_json::from_str::<Order>(line).unwrap());
+        let orders = lines.lines().map(|line| serde_json::from_str::<SignerRequest>(line).unwrap());
         let written = orders.map(|order| {
-            if let Order::Checkpoint { checkpoint } = order {
+            if let SignerRequest::Checkpoint { checkpoint } = order {
                 return checkpoint;
             }
-            let Order::Extend { entries, .. } = order else { panic!("{order:?}") };
+            let SignerRequest::Extend { entries, .. } = order else { panic!("{order:?}") };
             entries.into_iter().map(|entry| entry.entry).collect()
         });
         assert_eq!(written.collect::<Vec<String>>(), ["a", "34", "b", "5", "c"]);

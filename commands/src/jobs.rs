@@ -1,7 +1,7 @@
 //! Lets the worker run jobs on the command bus: wakes jobs after new entries of the log, and tells the
 //! worker how to handle errors of commands, signers and checkpoints.
 
-use crate::{Bus, CommandError, checkpoints::Uncovered, signers::OrderError};
+use crate::{Bus, CommandError, checkpoints::Uncovered, signers::SignerCallError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{Recorded, State, Timestamp, UnreadableEntry};
@@ -118,15 +118,15 @@ impl From<CommandError> for StepError {
     }
 }
 
-impl From<OrderError> for StepError {
-    fn from(error: OrderError) -> Self {
+impl From<SignerCallError> for StepError {
+    fn from(error: SignerCallError) -> Self {
         match error {
-            OrderError::Unreachable { .. }
-            | OrderError::Unvisited { .. }
-            | OrderError::Lost { .. } => Self::Unavailable(error.to_string()),
-            OrderError::Unknown { .. }
-            | OrderError::Malformed { .. }
-            | OrderError::OtherLog { .. } => Self::Failed(error.to_string()),
+            SignerCallError::Unreachable { .. }
+            | SignerCallError::Unvisited { .. }
+            | SignerCallError::Lost { .. } => Self::Unavailable(error.to_string()),
+            SignerCallError::Unknown { .. }
+            | SignerCallError::Malformed { .. }
+            | SignerCallError::OtherLog { .. } => Self::Failed(error.to_string()),
         }
     }
 }

@@ -21,7 +21,7 @@ use strongroom_domain::{
     charter::Role,
     missing_observers,
     observation::ChainFact,
-    protocol::Work,
+    protocol::SessionPurpose,
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
     statement,
 };
@@ -314,7 +314,7 @@ impl Epochs {
         let active = active.map_err(wait)?;
         let key = active.plan.key;
         let sender = Sender { network, key: &active, from: AddressPath::OWN };
-        let work = Work::Reserves { key, epoch };
+        let work = SessionPurpose::Reserves { key, epoch };
         let signature = self.proofs.sign_message(sender, work, &text).await?;
         let proven = Proven { epoch, wallet, signature };
         self.proofs.record(Command::ProveReserves(proven)).await

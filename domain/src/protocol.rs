@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// What the server asks of a signer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "order", deny_unknown_fields)]
-pub enum Order {
+pub enum SignerRequest {
     /// Asks which signer this is, and how far it has read the log.
     Status,
     /// Sends further entries of the log.
@@ -26,10 +26,10 @@ pub enum Order {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signed_head: Option<SignedHead>,
     },
-    /// Asks for the entries after this position, for a log that has lost them. Answered by [`Reply::Entries`].
+    /// Asks for the entries after this position, for a log that has lost them. Answered by [`SignerResponse::Entries`].
     Read { after: u64 },
     /// Asks the signer to generate an approved key in its HSM or in Vault. Answered by
-    /// [`Reply::Confirmed`].
+    /// [`SignerResponse::Confirmed`].
     BeginCeremony { key: KeyId },
     /// Asks for an abstention: the signer's promise that it has signed no payment of the transfer,
     /// and never will.
@@ -42,7 +42,7 @@ pub enum Order {
     Probe { key: KeyId },
     /// Asks for the signer's part in one round of a threshold protocol.
     Step {
-        work: Work,
+        work: SessionPurpose,
         /// For an attempt or a proof: 16 random bytes that were never used for it before. Empty for
         /// a ceremony or a change of shares, which the key and its epoch identify.
         session: Bytes,
@@ -76,7 +76,7 @@ pub enum Order {
 /// What the rounds of a protocol are for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Work {
+pub enum SessionPurpose {
     /// Generates a key.
     Ceremony { key: KeyId },
     /// Changes the shares of a key.
@@ -153,8 +153,8 @@ pub struct PrivateMessage {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "reply", deny_unknown_fields)]
-pub enum Reply {
-    /// Answers [`Order::Status`] and [`Order::Extend`].
+pub enum SignerResponse {
+    /// Answers [`SignerRequest::Status`] and [`SignerRequest::Extend`].
     Status {
         signer: SignerId,
         /// The leaf hash of entry 1, which the signer's operator pinned.
@@ -172,11 +172,11 @@ pub enum Reply {
         edition: u32,
         /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
         free_bytes: Option<u64>,
-        /// Only in the answer to [`Order::Status`], once the signer has read the log's first entry.
+        /// Only in the answer to [`SignerRequest::Status`], once the signer has read the log's first entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         report: Option<Box<crate::signer::ProgramReport>>,
     },
-    /// Answers [`Order::Read`].
+    /// Answers [`SignerRequest::Read`].
     Entries {
         /// In order, as many as fit into one message. Empty at the end of the signer's copy.
         entries: Vec<LogEntry>,
@@ -190,7 +190,7 @@ pub enum Reply {
         /// Ed25519 of its identity key over [`crate::statement::abstention`].
         signature: Bytes,
     },
-    /// Answers [`Order::Step`], unless this was the last round of a ceremony.
+    /// Answers [`SignerRequest::Step`], unless this was the last round of a ceremony.
     Stepped {
         /// For all signers. The server records it in the log if it belongs to a ceremony. In the
         /// last round of a signing session, it contains the partial signatures, which the server
@@ -207,7 +207,7 @@ pub enum Reply {
         /// One for each input. With ECDSA it has 64 bytes, `r ‖ s`, low s. With Ed25519 it is as in RFC 8032.
         signatures: Vec<Bytes>,
     },
-    /// Answers [`Order::Probe`]: the signer can use the key.
+    /// Answers [`SignerRequest::Probe`]: the signer can use the key.
     Usable,
     /// The signer has cosigned, and has recorded that durably.
     Cosigned {

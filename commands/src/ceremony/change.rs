@@ -12,7 +12,7 @@ use std::time::Duration;
 use strongroom_domain::{
     Actor, Command, KeyId, SignerId,
     key::{Change, Quarantined},
-    protocol::Work,
+    protocol::SessionPurpose,
 };
 use tokio::time::Instant;
 
@@ -49,7 +49,7 @@ impl Ceremonies {
         let holder_timeout = self.holder_timeout(change);
         let signers: Vec<SignerId> = change.holders.values().copied().collect();
         let epoch = change.epoch;
-        let shares = NewShares { key, epoch, work: Work::Change { key, epoch } };
+        let shares = NewShares { key, epoch, work: SessionPurpose::Change { key, epoch } };
         let result = match self.rounds(shares, &signers).await {
             Err(Stop::Wait(reason)) if started.elapsed() >= holder_timeout => {
                 let reason = format!(

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     CommandError, Request,
-    signers::OrderError,
+    signers::SignerCallError,
     worker::{Next, StepError},
 };
 use futures::future::join_all;
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Actor, Bytes, Command, KeyId, Refusal, ErrorCode, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
-    protocol::{Order, PrivateMessage, Reply, Work},
+    protocol::{SignerRequest, PrivateMessage, SignerResponse, SessionPurpose},
 };
 
 /// Encrypted messages, by the signer that sent them or gets them.
@@ -30,7 +30,7 @@ type PrivateMessages = BTreeMap<SignerId, Vec<PrivateMessage>>;
 pub(super) struct NewShares {
     pub(super) key: KeyId,
     pub(super) epoch: u32,
-    pub(super) work: Work,
+    pub(super) work: SessionPurpose,
 }
 
 impl Ceremonies {
@@ -40,7 +40,7 @@ impl Ceremonies {
             Step::Over => return Ok(Next::Done),
             Step::Alone(signer) => (self.run_alone(key, signer).await, vec![signer]),
             Step::Rounds(signers) => {
-                let shares = NewShares { key, epoch: 1, work: Work::Ceremony { key } };
+                let shares = NewShares { key, epoch: 1, work: SessionPurpose::Ceremony { key } };
                 (self.rounds(shares, &signers).await, signers)
             }
         };
@@ -76,14 +76,14 @@ impl Ceremonies {
     /// Sends an order to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
-    async fn ask(&self, key: KeyId, signer: SignerId, order: Order) -> Result<Reply, Stop> {
+    async fn ask(&self, key: KeyId, signer: SignerId, order: SignerRequest) -> Result<SignerResponse, Stop> {
         if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
             return Err(Stop::Wait("the key's ceremony is over".to_owned()));
         }
         let at_least = self.checkpoints.cover_log_for(key).await;
         let at_least = at_least.map_err(|error| Stop::Wait(error.to_string()))?;
         self.signers.order(signer, &order, at_least).await.map_err(|error| {
-            let is_malformed = matches!(error, OrderError::Malformed { .. });
+            let is_malformed = matches!(error, SignerCallError::Malformed { .. });
             if is_malformed { Stop::fail(error.to_string()) } else { Stop::Wait(error.to_string()) }
         })
     }
@@ -91,8 +91,8 @@ impl Ceremonies {
     /// Lets one signer generate the key, or confirm its copy.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the last arm handles all other replies")]
     async fn run_alone(&self, key: KeyId, signer: SignerId) -> Result<(), Stop> {
-        match self.ask(key, signer, Order::BeginCeremony { key }).await? {
-            Reply::Confirmed { confirmed } => {
+        match self.ask(key, signer, SignerRequest::BeginCeremony { key }).await? {
+            SignerResponse::Confirmed { confirmed } => {
                 let actor = Actor::Signer(confirmed.signer);
                 self.record(Command::ConfirmKey { key, confirmed }, actor).await
             }
@@ -123,7 +123,7 @@ impl Ceremonies {
         mut private_messages: PrivateMessages,
     ) -> Result<PrivateMessages, Stop> {
         let requests = signers.iter().map(|signer| {
-            let order = Order::Step {
+            let order = SignerRequest::Step {
                 work: shares.work,
                 session: Bytes::default(),
                 round,
@@ -158,12 +158,12 @@ impl Ceremonies {
         shares: NewShares,
         signer: SignerId,
         round: u16,
-        reply: Reply,
+        reply: SignerResponse,
     ) -> Result<Option<Vec<PrivateMessage>>, Stop> {
         let NewShares { key, epoch, work } = shares;
         let actor = Actor::Signer(signer);
         let confirm = match (work, reply) {
-            (_, Reply::Stepped { message: package, private_messages }) => {
+            (_, SignerResponse::Stepped { message: package, private_messages }) => {
                 // Some rounds have only encrypted messages.
                 if !package.as_slice().is_empty() {
                     let published = RoundPublished { signer, epoch, round, package };
@@ -171,18 +171,18 @@ impl Ceremonies {
                 }
                 return Ok(Some(private_messages));
             }
-            (Work::Ceremony { .. }, Reply::Confirmed { confirmed })
+            (SessionPurpose::Ceremony { .. }, SignerResponse::Confirmed { confirmed })
                 if confirmed.signer == signer =>
             {
                 Command::ConfirmKey { key, confirmed }
             }
-            (Work::Change { .. }, Reply::EpochConfirmed { confirmed })
+            (SessionPurpose::Change { .. }, SignerResponse::EpochConfirmed { confirmed })
                 if confirmed.signer == signer =>
             {
                 Command::ConfirmEpoch { key, confirmed }
             }
             // The signer has read in the log that the change is over, and the server will soon see that, too.
-            (Work::Change { .. }, Reply::Refused(refusal)) if refusal.rule == ErrorCode::SignerKey => {
+            (SessionPurpose::Change { .. }, SignerResponse::Refused(refusal)) if refusal.rule == ErrorCode::SignerKey => {
                 return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
             }
             (_, other) => return Err(stop_after_reply(signer, other)),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     ErrorCode, SignerId,
     key::{Custody, Key},
-    protocol::{PrivateMessage, Reply},
+    protocol::{PrivateMessage, SignerResponse},
 };
 
 /// The next step of a ceremony.
@@ -88,9 +88,9 @@ pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
 
 /// Decides how the ceremony goes on after a reply that is not the expected one.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
+pub(super) fn stop_after_reply(signer: SignerId, reply: SignerResponse) -> Stop {
     match reply {
-        Reply::Refused(refusal) => {
+        SignerResponse::Refused(refusal) => {
             let reason = format!("signer {signer}: {refusal}");
             if ends_by_itself(refusal.rule) {
                 Stop::Wait(reason)
@@ -100,8 +100,8 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
                 Stop::fail(reason)
             }
         }
-        Reply::Unavailable { reason } => Stop::Wait(format!("signer {signer}: {reason}")),
-        Reply::Corrupt { reason, culprit } => {
+        SignerResponse::Unavailable { reason } => Stop::Wait(format!("signer {signer}: {reason}")),
+        SignerResponse::Corrupt { reason, culprit } => {
             Stop::Fail { reason: format!("signer {signer}: {reason}"), culprit }
         }
         _ => Stop::fail(format!("signer {signer} sent a reply that doesn't fit the order")),

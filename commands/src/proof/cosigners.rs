@@ -17,7 +17,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     Bytes, Command, SignerId,
     key::{ActiveKey, CosignerProven, Proven},
-    protocol::Work,
+    protocol::SessionPurpose,
 };
 
 /// The answers of the signers that were asked.
@@ -89,7 +89,7 @@ impl Proofs {
                 .map_err(|error| error.to_string())?;
             Ok((number(place), signature))
         };
-        let work = Work::Proof { key, epoch };
+        let work = SessionPurpose::Proof { key, epoch };
         let answers = self.ask_signers(active, work, &missing, verify).await?;
         for (place, signature) in answers.signatures {
             let proven = CosignerProven { epoch, place, signature };
@@ -103,7 +103,7 @@ impl Proofs {
     pub(super) async fn cosign_message(
         &self,
         sender: Sender<'_>,
-        work: Work,
+        work: SessionPurpose,
         text: &str,
     ) -> Result<String, Stop> {
         let unsigned = UnsignedTx::of_message(sender, text).map_err(wait)?;
@@ -133,7 +133,7 @@ impl Proofs {
     async fn ask_signers<T>(
         &self,
         active: &ActiveKey,
-        work: Work,
+        work: SessionPurpose,
         cosigners: &[(SignerId, usize)],
         verify: impl Fn(usize, Bytes) -> Result<T, String>,
     ) -> Result<Answers<T>, Stop> {

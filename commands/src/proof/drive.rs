@@ -14,7 +14,7 @@ use strongroom_domain::{
     Bytes, Command, KeyId, SignerId, Stream,
     charter::Role,
     key::{ActiveKey, Custody, Proven},
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
     statement,
 };
 use uuid::Uuid;
@@ -90,7 +90,7 @@ impl Proofs {
         }
         let epoch = active.epoch;
         let protocol = active.plan.protocol;
-        let work = Work::Proof { key, epoch };
+        let work = SessionPurpose::Proof { key, epoch };
         let payload = payload(protocol, epoch, &text);
         let verified = |signature: Bytes| -> Result<Vec<Bytes>, Stop> {
             let signatures = vec![signature];
@@ -107,7 +107,7 @@ impl Proofs {
     pub(crate) async fn sign_message(
         &self,
         sender: Sender<'_>,
-        work: Work,
+        work: SessionPurpose,
         text: &str,
     ) -> Result<String, Stop> {
         let form = messages(sender.network).map_err(wait)?;
@@ -130,7 +130,7 @@ impl Proofs {
     async fn sign<T>(
         &self,
         active: &ActiveKey,
-        work: Work,
+        work: SessionPurpose,
         payload: SigningPayload,
         verified: impl Fn(Bytes) -> Result<T, Stop>,
     ) -> Result<T, Stop> {
@@ -190,10 +190,10 @@ impl Proofs {
     pub(super) async fn sign_alone(
         &self,
         signer: SignerId,
-        work: Work,
+        work: SessionPurpose,
         at_least: u64,
     ) -> Result<Bytes, String> {
-        let order = Order::Step {
+        let order = SignerRequest::Step {
             work,
             session: Bytes(Uuid::new_v4().as_bytes().to_vec()),
             round: 1,
@@ -201,7 +201,7 @@ impl Proofs {
             private_messages: Vec::new(),
         };
         match self.signers.order(signer, &order, at_least).await {
-            Ok(Reply::Signatures { signatures }) => {
+            Ok(SignerResponse::Signatures { signatures }) => {
                 signatures.into_iter().next().ok_or_else(|| "no signature came back".to_owned())
             }
             other => Err(describe_failure(signer, other)),

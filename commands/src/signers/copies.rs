@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
 use strongroom_domain::{
     Bytes, Head, SignerId,
-    protocol::{Order, Reply, SignedHead},
+    protocol::{SignerRequest, SignerResponse, SignedHead},
     statement,
 };
 use strongroom_eventlog::{Chain, export::Writer};
@@ -89,7 +89,7 @@ impl SignerCopies {
         let mut last_reason = String::new();
         loop {
             let reason = match self.status(peer).await {
-                Ok(Reply::Status { signed_head, .. }) => {
+                Ok(SignerResponse::Status { signed_head, .. }) => {
                     return signed_head.map(|head| SignerClaim { signer, signed: head });
                 }
                 Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
@@ -103,9 +103,9 @@ impl SignerCopies {
         }
     }
 
-    async fn status(&self, peer: &Peer) -> Result<Reply, String> {
+    async fn status(&self, peer: &Peer) -> Result<SignerResponse, String> {
         let link = self.connect(peer).await?;
-        link.ask(&Order::Status).await.map_err(|error| error.to_string())
+        link.ask(&SignerRequest::Status).await.map_err(|error| error.to_string())
     }
 
     async fn connect(&self, peer: &Peer) -> Result<Link, String> {
@@ -127,8 +127,8 @@ impl SignerCopies {
         let mut chain = Chain::resume(last);
         while chain.head().position < claimed.position {
             let after = chain.head().position.get();
-            let entries = match link.ask(&Order::Read { after }).await {
-                Ok(Reply::Entries { entries }) if !entries.is_empty() => entries,
+            let entries = match link.ask(&SignerRequest::Read { after }).await {
+                Ok(SignerResponse::Entries { entries }) if !entries.is_empty() => entries,
                 Ok(_) => return Err(format!("it doesn't send the entries after {after}")),
                 Err(error) => return Err(error.to_string()),
             };

@@ -5,7 +5,7 @@ use strongroom_domain::SignerId;
 /// The reason why an order has no answer. If the signer was asked, it may have carried out the order. So the
 /// caller must repeat the order, or continue without this signer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum OrderError {
+pub enum SignerCallError {
     /// Nobody configured an address for the signer, so it was not asked.
     #[error("signer {signer} has no address in the server's configuration")]
     Unknown { signer: SignerId },

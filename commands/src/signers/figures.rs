@@ -10,7 +10,7 @@ use strongroom_domain::{
     Refusal, ErrorCode, SignerId, Timestamp, TransferId,
     charter::{NEWEST_EDITION, UnknownEdition},
     check_trusted,
-    protocol::{Order, Work},
+    protocol::{SignerRequest, SessionPurpose},
 };
 
 const MAX_VERSION_CHARS: usize = 40;
@@ -94,10 +94,10 @@ impl Signers {
     }
 
     /// Remembers an order that has just ended, if it asks to sign for a transfer.
-    pub(super) fn remember_order(&self, signer: SignerId, order: &Order, began: Timestamp) {
-        let (transfer, round) = if let Order::SignAlone { transfer, .. } = order {
+    pub(super) fn remember_order(&self, signer: SignerId, order: &SignerRequest, began: Timestamp) {
+        let (transfer, round) = if let SignerRequest::SignAlone { transfer, .. } = order {
             (*transfer, None)
-        } else if let Order::Step { work: Work::Attempt { transfer, .. }, round, .. } = order {
+        } else if let SignerRequest::Step { work: SessionPurpose::Attempt { transfer, .. }, round, .. } = order {
             (*transfer, Some(*round))
         } else {
             return;

@@ -13,7 +13,7 @@ use std::{
 use strongroom_domain::{
     KeyId, ErrorCode, SignerId, Stream,
     charter::Role,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 
 /// The most time between two visits to an offline signer: 90 days. Each visit tests the signer's keys, so a broken
@@ -190,10 +190,10 @@ impl Signers {
             return Ok(Next::Done);
         };
         // The signer has confirmed the key, so it has read the entries about it.
-        match self.order(signer, &Order::Probe { key }, 0).await {
-            Ok(Reply::Usable) => {}
+        match self.order(signer, &SignerRequest::Probe { key }, 0).await {
+            Ok(SignerResponse::Usable) => {}
             // The signer will never use the key again. The next order for a signature shows why.
-            Ok(Reply::Refused(refusal))
+            Ok(SignerResponse::Refused(refusal))
                 if matches!(refusal.rule, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
             _ => return Err(StepError::Unavailable(reason)),
         }

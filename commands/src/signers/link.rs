@@ -10,7 +10,7 @@ use std::{
     },
     time::Duration,
 };
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_transport::{Frame, Inbox, encode};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf},
@@ -85,7 +85,7 @@ impl Link {
     }
 
     /// Sends an order and waits for the answer.
-    pub(super) async fn ask(&self, order: &Order) -> Result<Reply, LinkError> {
+    pub(super) async fn ask(&self, order: &SignerRequest) -> Result<SignerResponse, LinkError> {
         let unsendable = |error: String| LinkError::Unsendable(error);
         let body = serde_json::to_vec(order).map_err(|error| unsendable(error.to_string()))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
@@ -104,8 +104,8 @@ impl Link {
         };
         let body = timeout(ANSWER_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
         let reply = serde_json::from_slice(&body);
-        let reply: Reply = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
-        if let Reply::Status { version, edition, free_bytes, .. } = &reply {
+        let reply: SignerResponse = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
+        if let SignerResponse::Status { version, edition, free_bytes, .. } = &reply {
             let figures = SignerFigures::new(version, *edition, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
         }

@@ -15,7 +15,7 @@ mod turns;
 mod witness;
 
 pub use copies::{HeadSigner, SignerClaim, SignerCopies};
-pub use error::OrderError;
+pub use error::SignerCallError;
 pub use figures::{SignerFigures, TimedOrder};
 pub use health::SignerHealth;
 pub use turns::Turns;
@@ -35,7 +35,7 @@ use std::{
 };
 use strongroom_domain::{
     KeyId, ErrorCode, SignerId,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_transport::TlsKey;
 use tokio::{sync::watch, task::JoinSet};
@@ -151,25 +151,25 @@ impl Signers {
     pub async fn order(
         &self,
         signer: SignerId,
-        order: &Order,
+        order: &SignerRequest,
         at_least: u64,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, SignerCallError> {
         if let Some(answer) = self.answer_from_visit(signer, order) {
             return answer;
         }
-        let peer = self.0.peers.get(&signer).ok_or(OrderError::Unknown { signer })?;
+        let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;
         let needed = Needed { read: at_least, seen_checkpoint: self.0.board.last() };
         let link = peer.ready(needed).await?;
         let began = self.0.clock.now();
         let reply = link.ask(order).await;
         self.remember_order(signer, order, began);
         let reply = reply.map_err(|error| match error {
-            LinkError::Closed(reason) => OrderError::Lost { signer, reason },
-            LinkError::Late => OrderError::Lost { signer, reason: error.to_string() },
-            LinkError::Unsendable(reason) => OrderError::Unreachable { signer, reason },
-            LinkError::Malformed(reason) => OrderError::Malformed { signer, reason },
+            LinkError::Closed(reason) => SignerCallError::Lost { signer, reason },
+            LinkError::Late => SignerCallError::Lost { signer, reason: error.to_string() },
+            LinkError::Unsendable(reason) => SignerCallError::Unreachable { signer, reason },
+            LinkError::Malformed(reason) => SignerCallError::Malformed { signer, reason },
         })?;
-        if matches!(&reply, Reply::Refused(refusal) if wants_checkpoint(refusal.rule)) {
+        if matches!(&reply, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.rule)) {
             self.0.board.outdated(needed.seen_checkpoint);
         }
         Ok(reply)

@@ -1,7 +1,7 @@
 //! Signers without a network. Nothing can be sent to them, so the server looks up their answers in
 //! the last visit that the log has. Jobs that need an answer which isn't there wait for custodians.
 
-use super::{OrderError, Signers, is_temporary};
+use super::{SignerCallError, Signers, is_temporary};
 use crate::worker::{Next, StepError, Wait};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +10,7 @@ use std::{
 use strongroom_domain::{
     SignerId, State,
     charter::Role,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
     signer::Visited,
 };
 
@@ -36,8 +36,8 @@ impl Signers {
     pub(super) fn answer_from_visit(
         &self,
         signer: SignerId,
-        order: &Order,
-    ) -> Option<Result<Reply, OrderError>> {
+        order: &SignerRequest,
+    ) -> Option<Result<SignerResponse, SignerCallError>> {
         let (number, reply) = self.0.bus.read(|state| {
             let charter = state.charter.in_force().ok();
             charter.filter(|charter| charter.is_offline(signer))?;
@@ -46,12 +46,12 @@ impl Signers {
             Some((visit.map_or(0, |visit| visit.number), reply))
         })?;
         let reason = match reply {
-            Some(Reply::Refused(refusal)) if is_temporary(refusal.rule) => refusal.to_string(),
+            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => refusal.to_string(),
             Some(reply) => return Some(Ok(reply)),
             None => "it has not been asked yet".to_owned(),
         };
         self.awaited().insert(signer, number);
-        Some(Err(OrderError::Unvisited { signer, reason }))
+        Some(Err(SignerCallError::Unvisited { signer, reason }))
     }
 
     /// Whether custodians must visit the signer before it can answer.

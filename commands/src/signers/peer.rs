@@ -1,7 +1,7 @@
 //! What the server knows of one signer, and how it connects to it. The charter must name the
 //! signer's identity key.
 
-use super::{OrderError, SignerEndpoint, link::Link, programs::HeardProgram};
+use super::{SignerCallError, SignerEndpoint, link::Link, programs::HeardProgram};
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -132,14 +132,14 @@ impl Peer {
     }
 
     /// Returns the connection once the signer is far enough, or why it can't be asked.
-    pub(super) async fn ready(&self, needed: Needed) -> Result<Arc<Link>, OrderError> {
+    pub(super) async fn ready(&self, needed: Needed) -> Result<Arc<Link>, SignerCallError> {
         if let Some(link) = self.wait_until_ready(needed).await {
             return Ok(link);
         }
         let signer = self.signer;
         let reason = match self.connection.borrow().clone() {
             SignerConnection::OtherLog { reason } => {
-                return Err(OrderError::OtherLog { signer, reason });
+                return Err(SignerCallError::OtherLog { signer, reason });
             }
             SignerConnection::Disconnected { reason, .. } => reason,
             SignerConnection::Connected { acknowledged, .. } if acknowledged < needed.read => {
@@ -149,7 +149,7 @@ impl Peer {
                 "it has not seen the newest checkpoint yet".to_owned()
             }
         };
-        Err(OrderError::Unreachable { signer, reason })
+        Err(SignerCallError::Unreachable { signer, reason })
     }
 
     /// Returns the connection once the signer is far enough. `None` if that takes longer than the

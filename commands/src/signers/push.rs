@@ -20,7 +20,7 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
     Command, Digest, Head, ErrorCode,
-    protocol::{LogEntry, Order, Reply},
+    protocol::{LogEntry, SignerRequest, SignerResponse},
     signer::ProgramReport,
 };
 use strongroom_store::{Position, ReadError, Record};
@@ -275,13 +275,13 @@ impl Conversation<'_> {
     /// Sends a checkpoint. Returns whether the signer accepts it. If not, the session continues:
     /// the signer reads and cosigns, but uses no key.
     async fn send_checkpoint(&self, checkpoint: &CosignedCheckpoint) -> Result<bool, SessionEnd> {
-        let order = Order::Checkpoint { checkpoint: checkpoint.text.clone() };
+        let order = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
         match self.link.ask(&order).await {
-            Ok(Reply::Covered { .. }) => Ok(true),
-            Ok(Reply::Refused(refusal)) if has_other_log(refusal.rule) => {
+            Ok(SignerResponse::Covered { .. }) => Ok(true),
+            Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.rule) => {
                 Err(SessionEnd::OtherLog(refusal.to_string()))
             }
-            Ok(Reply::Refused(refusal)) => {
+            Ok(SignerResponse::Refused(refusal)) => {
                 let signer = self.peer.signer;
                 let size = checkpoint.head.size;
                 tracing::warn!(%signer, size, %refusal, "a signer refused a checkpoint");
@@ -293,7 +293,7 @@ impl Conversation<'_> {
     }
 }
 
-/// The parts of [`Reply::Status`] that a session needs.
+/// The parts of [`SignerResponse::Status`] that a session needs.
 struct SignerStatus {
     genesis: Option<Digest>,
     head: Head,
@@ -302,13 +302,13 @@ struct SignerStatus {
 
 /// Asks for the signer's status. Also remembers its program, and what time its clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
-    match link.ask(&Order::Status).await {
-        Ok(Reply::Status { signer, genesis, head, now, report, .. }) if signer == peer.signer => {
+    match link.ask(&SignerRequest::Status).await {
+        Ok(SignerResponse::Status { signer, genesis, head, now, report, .. }) if signer == peer.signer => {
             bus.clock().hear(signer, now);
             peer.heard_program().program = report.as_ref().map(|report| report.running.program);
             Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
         }
-        Ok(Reply::Status { signer, .. }) => {
+        Ok(SignerResponse::Status { signer, .. }) => {
             Err(SessionEnd::Lost(format!("it says that it is signer {signer}")))
         }
         Ok(other) => Err(unexpected(&other)),
@@ -377,11 +377,11 @@ async fn push(
     let expected = Head { position: last.entry.position, leaf: last.leaf() };
     let entries = part.iter().map(entry).collect::<Result<_, _>>()?;
     let signed_head = Some(sign_head(bus, head_signer, expected).map_err(SessionEnd::Lost)?);
-    match link.ask(&Order::Extend { entries, signed_head }).await {
-        Ok(Reply::Status { signer, head, .. }) if signer == peer.signer && head == expected => {
+    match link.ask(&SignerRequest::Extend { entries, signed_head }).await {
+        Ok(SignerResponse::Status { signer, head, .. }) if signer == peer.signer && head == expected => {
             Ok(head)
         }
-        Ok(Reply::Status { head, .. }) => {
+        Ok(SignerResponse::Status { head, .. }) => {
             let reason = format!(
                 "it was given entry {} with leaf {}, and answers {} with {}",
                 expected.position, expected.leaf, head.position, head.leaf
@@ -405,17 +405,17 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
 
 /// Returns how the session ends after a reply that isn't the expected one.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-fn unexpected(reply: &Reply) -> SessionEnd {
+fn unexpected(reply: &SignerResponse) -> SessionEnd {
     match reply {
         // The signer was restarted meanwhile, and needs earlier entries again.
-        Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
+        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
             SessionEnd::Lost(refusal.to_string())
         }
-        Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => SessionEnd::Stuck {
+        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => SessionEnd::Stuck {
             reason: refusal.to_string(),
             action: "correct the clock that is wrong (docs/operate/problems.md)",
         },
-        Reply::Refused(refusal)
+        SignerResponse::Refused(refusal)
             if matches!(refusal.rule, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
         {
             SessionEnd::Stuck {
@@ -424,9 +424,9 @@ fn unexpected(reply: &Reply) -> SessionEnd {
             }
         }
         // All other rules mean that the signer refuses an entry of our log.
-        Reply::Refused(refusal) => SessionEnd::OtherLog(refusal.to_string()),
-        Reply::Unavailable { reason } => SessionEnd::Lost(reason.clone()),
-        Reply::Corrupt { reason, .. } => SessionEnd::Stuck {
+        SignerResponse::Refused(refusal) => SessionEnd::OtherLog(refusal.to_string()),
+        SignerResponse::Unavailable { reason } => SessionEnd::Lost(reason.clone()),
+        SignerResponse::Corrupt { reason, .. } => SessionEnd::Stuck {
             reason: format!("corrupt: {reason}"),
             action: "repair what the signer says, then restart it (docs/operate/problems.md)",
         },
@@ -441,7 +441,7 @@ mod tests {
 
     #[test]
     fn an_alarm_says_what_a_person_must_do_for_a_signer() {
-        let refused = |rule| unexpected(&Reply::Refused(Refusal::new(rule, "reason")));
+        let refused = |rule| unexpected(&SignerResponse::Refused(Refusal::new(rule, "reason")));
         for (rule, expected) in [
             (ErrorCode::SignerVersion, "update the signer"),
             (ErrorCode::SignerProtocol, "update the signer"),

@@ -1,7 +1,7 @@
 //! Runs a signing session of a threshold key: leads its signers through the rounds and combines
 //! their partial signatures. The server sees no key share and no nonce.
 
-use super::{OrderError, Signers};
+use super::{SignerCallError, Signers};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_chains::threshold::{
@@ -10,14 +10,14 @@ use strongroom_chains::threshold::{
 use strongroom_domain::{
     Bytes, SignerId,
     key::{ActiveKey, Protocol},
-    protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
+    protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose},
 };
 use uuid::Uuid;
 
 /// The payloads to sign, and the signers that sign them together. Every run is a new session, so a run that failed is
 /// repeated safely.
 pub(crate) struct SigningSession<'a> {
-    pub(crate) work: Work,
+    pub(crate) work: SessionPurpose,
     pub(crate) key: &'a ActiveKey,
     /// As many as the key's threshold.
     pub(crate) signers: &'a [SignerId],
@@ -27,7 +27,7 @@ pub(crate) struct SigningSession<'a> {
 }
 
 /// What a signer answered instead of doing its part.
-pub(crate) type Answer = Result<Reply, OrderError>;
+pub(crate) type Answer = Result<SignerResponse, SignerCallError>;
 
 /// Why there are no signatures.
 pub(crate) enum SessionError {
@@ -46,8 +46,8 @@ pub(crate) enum SessionError {
 pub(crate) fn describe_failure(signer: SignerId, answer: Answer) -> String {
     let reason = match answer {
         Err(error) => return error.to_string(),
-        Ok(Reply::Refused(refusal)) => refusal.to_string(),
-        Ok(Reply::Unavailable { reason } | Reply::Corrupt { reason, .. }) => reason,
+        Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),
+        Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => reason,
         Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
     };
     format!("signer {signer}: {reason}")
@@ -55,8 +55,8 @@ pub(crate) fn describe_failure(signer: SignerId, answer: Answer) -> String {
 
 /// A FROST signer verifies its own partial signatures only when a transfer's session is repeated. So
 /// the first invalid one may come from an honest signer with a faulty machine, and nobody is accused of it.
-fn excuses_first_fault(work: Work, protocol: Protocol) -> bool {
-    matches!(work, Work::Attempt { .. }) && protocol != Protocol::Dkls23Secp256k1
+fn excuses_first_fault(work: SessionPurpose, protocol: Protocol) -> bool {
+    matches!(work, SessionPurpose::Attempt { .. }) && protocol != Protocol::Dkls23Secp256k1
 }
 
 /// The messages of a round.
@@ -124,7 +124,7 @@ impl SigningSession<'_> {
         mut previous: RoundMessages,
     ) -> Result<RoundMessages, SessionError> {
         let requests = self.signers.iter().map(|signer| {
-            let order = Order::Step {
+            let order = SignerRequest::Step {
                 work: self.work,
                 session: session.clone(),
                 round,
@@ -137,7 +137,7 @@ impl SigningSession<'_> {
         let mut next = RoundMessages { broadcasts: Vec::new(), private_messages: BTreeMap::new() };
         let mut interruptions = BTreeMap::new();
         for (signer, answer) in answers {
-            if let Ok(Reply::Stepped { message, private_messages }) = answer {
+            if let Ok(SignerResponse::Stepped { message, private_messages }) = answer {
                 next.broadcasts.push(SignerBroadcast { signer, message });
                 // Drops messages that name another sender. Their receivers report them as missing.
                 for private_message in private_messages
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn only_a_frost_signer_is_excused_once() {
-        let work = Work::Attempt { transfer: TransferId(Uuid::nil()), attempt: 1 };
+        let work = SessionPurpose::Attempt { transfer: TransferId(Uuid::nil()), attempt: 1 };
         assert!(excuses_first_fault(work, Protocol::FrostEd25519));
         assert!(!excuses_first_fault(work, Protocol::Dkls23Secp256k1));
     }

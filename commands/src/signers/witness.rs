@@ -2,14 +2,14 @@
 //! the log up to the checkpoint.
 
 use super::{
-    OrderError,
+    SignerCallError,
     peer::{Needed, Peer},
 };
 use crate::checkpoints::{Answer, Submission, Witness};
 use std::sync::Arc;
 use strongroom_domain::{
     ErrorCode,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_store::BoxFuture;
 
@@ -23,11 +23,11 @@ impl SignerWitness {
         let needed = Needed { read: submission.size, seen_checkpoint: 0 };
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
-            Err(OrderError::OtherLog { reason, .. }) => return Answer::Fork(reason),
-            Err(OrderError::Unreachable { reason, .. }) => return Answer::Unavailable(reason),
+            Err(SignerCallError::OtherLog { reason, .. }) => return Answer::Fork(reason),
+            Err(SignerCallError::Unreachable { reason, .. }) => return Answer::Unavailable(reason),
             Err(error) => return Answer::Unavailable(error.to_string()),
         };
-        let order = Order::Cosign {
+        let order = SignerRequest::Cosign {
             old: submission.old,
             proof: submission.proof.clone(),
             checkpoint: submission.checkpoint.clone(),
@@ -39,18 +39,18 @@ impl SignerWitness {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-    fn judge(&self, reply: Reply) -> Answer {
+    fn judge(&self, reply: SignerResponse) -> Answer {
         match reply {
-            Reply::Cosigned { signature } => Answer::Cosigned(signature),
-            Reply::WitnessConflict { size } => Answer::Conflict { size },
-            Reply::Refused(refusal) if has_other_log(refusal.rule) => {
+            SignerResponse::Cosigned { signature } => Answer::Cosigned(signature),
+            SignerResponse::WitnessConflict { size } => Answer::Conflict { size },
+            SignerResponse::Refused(refusal) if has_other_log(refusal.rule) => {
                 let reason = refusal.to_string();
                 self.peer.report_other_log(reason.clone());
                 Answer::Fork(reason)
             }
-            Reply::Refused(refusal) => Answer::Refused(refusal.to_string()),
-            Reply::Unavailable { reason } => Answer::Unavailable(reason),
-            Reply::Corrupt { reason, .. } => Answer::Refused(format!("corrupt: {reason}")),
+            SignerResponse::Refused(refusal) => Answer::Refused(refusal.to_string()),
+            SignerResponse::Unavailable { reason } => Answer::Unavailable(reason),
+            SignerResponse::Corrupt { reason, .. } => Answer::Refused(format!("corrupt: {reason}")),
             _ => Answer::Refused("it sent a reply that doesn't fit the order".to_owned()),
         }
     }

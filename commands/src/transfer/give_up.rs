@@ -8,7 +8,7 @@ use strongroom_domain::{
     Refusal, ErrorCode, SignerId, TransferId,
     audit::check_member,
     check_request_frozen, check_trusted,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
     statement,
     transfer::{Abstention, Attempts, ReturnPurpose},
 };
@@ -137,8 +137,8 @@ impl Transfers {
         signer: SignerId,
         position: u64,
     ) -> Result<Abstention, Missing> {
-        let reply = self.signers.order(signer, &Order::Abstain { transfer }, position).await;
-        if let Ok(Reply::Abstained { signature }) = &reply {
+        let reply = self.signers.order(signer, &SignerRequest::Abstain { transfer }, position).await;
+        if let Ok(SignerResponse::Abstained { signature }) = &reply {
             let abstention = Abstention { signer, signature: signature.clone() };
             let is_valid = self.bus.read(|state| {
                 state.charter.in_force().is_ok_and(|charter| {
@@ -155,7 +155,7 @@ impl Transfers {
         }
         tracing::info!(%transfer, %signer, ?reply, "a signer did not abstain");
         let has_signed =
-            matches!(&reply, Ok(Reply::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. })));
+            matches!(&reply, Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. })));
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());
         Err(if has_signed || !is_trusted { Missing::ForGood } else { Missing::Silent(signer) })
     }

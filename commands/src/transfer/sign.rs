@@ -16,7 +16,7 @@ use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
     Bytes, Command, SignerId, Timestamp, TransferId,
     key::{ActiveKey, Custody, Protocol},
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
     transfer::{AttemptSigned, Attempts},
 };
 
@@ -119,7 +119,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let session = SigningSession {
-            work: Work::Attempt { transfer: id, attempt: attempts.current.attempt },
+            work: SessionPurpose::Attempt { transfer: id, attempt: attempts.current.attempt },
             key: &key,
             signers: &attempts.current.signers,
             payloads: checked.sign,
@@ -195,9 +195,9 @@ impl Transfers {
         position: u64,
     ) -> Result<Option<Vec<[u8; 64]>>, SignerFailure> {
         let transfer = attempts.request.intent.transfer;
-        let order = Order::SignAlone { transfer, attempt: attempts.current.attempt };
+        let order = SignerRequest::SignAlone { transfer, attempt: attempts.current.attempt };
         match self.signers.order(signer, &order, position).await {
-            Ok(Reply::Signatures { signatures }) => {
+            Ok(SignerResponse::Signatures { signatures }) => {
                 Ok(signatures.iter().map(Bytes::array).collect())
             }
             other => Err(failure(signer, other)),

@@ -14,7 +14,7 @@ use strongroom_domain::{
     Actor, Command, KeyId, Refusal, ErrorCode, SignerId, TransferId,
     charter::Role,
     key::Quarantined,
-    protocol::Reply,
+    protocol::SignerResponse,
     transfer::{AttemptAuthorised, AttemptRefused, Attempts, ReturnAuthorised, ReturnPurpose},
 };
 
@@ -37,21 +37,21 @@ pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
 
 /// Explains a reply that is not the expected one.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-pub fn signer_failure(signer: SignerId, reply: Reply) -> SignerFailure {
+pub fn signer_failure(signer: SignerId, reply: SignerResponse) -> SignerFailure {
     match reply {
-        Reply::Refused(refusal) if is_temporary(refusal.rule) => {
+        SignerResponse::Refused(refusal) if is_temporary(refusal.rule) => {
             SignerFailure::Retry(refusal.to_string())
         }
-        Reply::Refused(refusal) if is_about_the_log(refusal.rule) => {
+        SignerResponse::Refused(refusal) if is_about_the_log(refusal.rule) => {
             SignerFailure::Unavailable(refusal.to_string())
         }
-        Reply::Refused(refusal) => SignerFailure::Refused(refusal),
-        Reply::Unavailable { reason } => SignerFailure::Unavailable(reason),
-        Reply::Corrupt { reason, culprit: culprit @ Some(_) } => {
+        SignerResponse::Refused(refusal) => SignerFailure::Refused(refusal),
+        SignerResponse::Unavailable { reason } => SignerFailure::Unavailable(reason),
+        SignerResponse::Corrupt { reason, culprit: culprit @ Some(_) } => {
             SignerFailure::Cheated { reason, culprit }
         }
         // Its own disk or HSM is damaged. The other signers can still use the key.
-        Reply::Corrupt { reason, culprit: None } => {
+        SignerResponse::Corrupt { reason, culprit: None } => {
             SignerFailure::Unavailable(format!("it is damaged: {reason}"))
         }
         // This is a bug of a program, so it proves nothing against the key.

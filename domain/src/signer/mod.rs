@@ -6,7 +6,7 @@ use crate::{
     event::events,
     freeze::check_reason,
     policy::Label,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -70,7 +70,7 @@ events! {
         /// What the signer ran at this visit.
         pub running: Running,
         /// What the signer did by itself, as if the server had ordered it.
-        pub answers: Vec<(Order, Reply)>,
+        pub answers: Vec<(SignerRequest, SignerResponse)>,
         /// Ed25519 of the signer's identity key over [`crate::statement::visit`].
         pub signature: Bytes,
     }

@@ -2,7 +2,7 @@
 //! asked of it, and they brought its answers to the server.
 
 use super::Visited;
-use crate::protocol::{Order, Reply};
+use crate::protocol::{SignerRequest, SignerResponse};
 
 /// How many custodians it takes to unlock an offline signer. One isn't enough, and three would be locked out more
 /// often.
@@ -10,18 +10,18 @@ pub const CUSTODIANS: usize = 2;
 
 impl Visited {
     /// Returns the signer's answer to an order. `None` if it has to be asked at its next visit.
-    pub fn answer(&self, order: &Order) -> Option<&Reply> {
+    pub fn answer(&self, order: &SignerRequest) -> Option<&SignerResponse> {
         self.answers.iter().find(|(answered, _)| is_same(answered, order)).map(|(_, reply)| reply)
     }
 }
 
 /// Whether both orders ask for the same. The server chooses a session and repeats broadcasts, which
 /// change nothing in the rounds that an offline signer takes part in.
-fn is_same(answered: &Order, order: &Order) -> bool {
+fn is_same(answered: &SignerRequest, order: &SignerRequest) -> bool {
     match (answered, order) {
         (
-            Order::Step { work: before, round: earlier, .. },
-            Order::Step { work: now, round: later, .. },
+            SignerRequest::Step { work: before, round: earlier, .. },
+            SignerRequest::Step { work: now, round: later, .. },
         ) => before == now && earlier == later,
         (answered, order) => answered == order,
     }

@@ -14,14 +14,14 @@ use strongroom_domain::{
     Bytes, Command, Digest, Refusal, ErrorCode,
     charter::Role,
     proposal::ReleaseSigner,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
     signer::{Quarantined, Running, Visited},
     statement,
     wallet::Tier,
 };
 
 fn visited(ledger: &TestLedger, number: u32) -> Visited {
-    let order = Order::SignAlone { transfer: transfer(1), attempt: 1 };
+    let order = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
     let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
     signed(Visited {
         signer: signer(1),
@@ -31,7 +31,7 @@ fn visited(ledger: &TestLedger, number: u32) -> Visited {
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
         running: Running { program: Digest([1; 32]), hsm: None },
-        answers: vec![(order, Reply::Refused(refusal))],
+        answers: vec![(order, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })
 }
@@ -84,8 +84,8 @@ fn only_an_offline_signer_with_two_custodians_has_visits() {
 fn an_answer_is_found_by_what_was_asked() {
     let ledger = recorded();
     let visit = ledger.state.signers[&signer(1)].visit.as_ref().unwrap();
-    let ask = |attempt| visit.answer(&Order::SignAlone { transfer: transfer(1), attempt });
-    assert!(matches!(ask(1), Some(Reply::Refused(_))));
+    let ask = |attempt| visit.answer(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
+    assert!(matches!(ask(1), Some(SignerResponse::Refused(_))));
     assert_eq!(ask(2), None);
 }
 

@@ -4,7 +4,7 @@ use crate::{Column, Report};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, TransferId,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
     signer::{SignerEvent, Visited},
 };
 
@@ -59,19 +59,19 @@ pub static VISITS: Report = Report {
     },
 };
 
-const fn transfer(order: &Order) -> Option<TransferId> {
-    if let Order::SignAlone { transfer, .. } = order { Some(*transfer) } else { None }
+const fn transfer(order: &SignerRequest) -> Option<TransferId> {
+    if let SignerRequest::SignAlone { transfer, .. } = order { Some(*transfer) } else { None }
 }
 
 fn signed(visited: &Visited) -> Vec<TransferId> {
     let signed =
-        visited.answers.iter().filter(|(_, reply)| matches!(reply, Reply::Signatures { .. }));
+        visited.answers.iter().filter(|(_, reply)| matches!(reply, SignerResponse::Signatures { .. }));
     signed.filter_map(|(order, _)| transfer(order)).collect()
 }
 
 fn refused(visited: &Visited) -> Vec<Value> {
     let refused = visited.answers.iter().filter_map(|(order, reply)| {
-        let Reply::Refused(refusal) = reply else { return None };
+        let SignerResponse::Refused(refusal) = reply else { return None };
         Some(json!({ "transaction": transfer(order)?, "reason": refusal.reason }))
     });
     refused.collect()

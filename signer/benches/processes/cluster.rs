@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Position, SignerId, Timestamp};
 use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::order::Signer;
@@ -79,7 +79,7 @@ impl Cluster {
     }
 
     /// Sends orders to several signers at once. Returns their replies in the same order.
-    pub(crate) fn ask(&mut self, orders: Vec<(usize, Order)>) -> Vec<Reply> {
+    pub(crate) fn ask(&mut self, orders: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
         // Processes get all orders before the first answer is read, so they work at the same time.
         let mut answers = Vec::new();
         for (signer, order) in orders {
@@ -103,34 +103,34 @@ impl Cluster {
     }
 
     /// Sends the same order to all signers.
-    pub(crate) fn ask_all(&mut self, order: &Order) -> Vec<Reply> {
+    pub(crate) fn ask_all(&mut self, order: &SignerRequest) -> Vec<SignerResponse> {
         self.ask((0..self.peers.len()).map(|signer| (signer, order.clone())).collect())
     }
 
     /// The orders that bring signers up to date: the new entries, a checkpoint to cosign, and one
     /// with the outside witnesses' cosignatures. Without these, signers don't use a key.
-    pub(crate) fn updates(&mut self) -> Vec<Order> {
+    pub(crate) fn updates(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         let meter = Meter::start(&[]);
         let cosign = self.ledger.cosign(self.sent_until.get());
         let checkpoint = self.ledger.fully_witnessed();
         self.checkpoint_cost += meter.stop();
         self.sent_until = self.ledger.head().position;
-        vec![Order::Extend { entries, signed_head: None }, cosign, Order::Checkpoint { checkpoint }]
+        vec![SignerRequest::Extend { entries, signed_head: None }, cosign, SignerRequest::Checkpoint { checkpoint }]
     }
 
     /// Like [`Self::updates`], without cosigning, because its proof takes long in a long log.
-    pub(crate) fn updates_without_cosigning(&mut self) -> Vec<Order> {
+    pub(crate) fn updates_without_cosigning(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         self.sent_until = self.ledger.head().position;
         let checkpoint = self.ledger.fully_witnessed();
-        vec![Order::Extend { entries, signed_head: None }, Order::Checkpoint { checkpoint }]
+        vec![SignerRequest::Extend { entries, signed_head: None }, SignerRequest::Checkpoint { checkpoint }]
     }
 
     /// Sends restarted signers the latest checkpoint.
     pub(crate) fn send_checkpoint(&mut self) {
         let checkpoint = self.ledger.fully_witnessed();
-        self.send_to_all(vec![Order::Checkpoint { checkpoint }]);
+        self.send_to_all(vec![SignerRequest::Checkpoint { checkpoint }]);
     }
 
     /// Brings all signers up to date.
@@ -140,13 +140,13 @@ impl Cluster {
     }
 
     /// Sends these orders to all signers.
-    pub(crate) fn send_to_all(&mut self, orders: Vec<Order>) {
+    pub(crate) fn send_to_all(&mut self, orders: Vec<SignerRequest>) {
         for order in orders {
             for reply in self.ask_all(&order) {
                 assert!(
                     matches!(
                         reply,
-                        Reply::Status { .. } | Reply::Cosigned { .. } | Reply::Covered { .. }
+                        SignerResponse::Status { .. } | SignerResponse::Cosigned { .. } | SignerResponse::Covered { .. }
                     ),
                     "{reply:?}"
                 );
@@ -155,14 +155,14 @@ impl Cluster {
     }
 
     /// Like [`Self::updates_without_cosigning`], in parts, because a long log does not fit into one frame.
-    pub(crate) fn updates_in_parts(&mut self) -> Vec<Order> {
+    pub(crate) fn updates_in_parts(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
         self.sent_until = self.ledger.head().position;
         let checkpoint = self.ledger.fully_witnessed();
         let parts = entries
             .chunks(1000)
-            .map(|part| Order::Extend { entries: part.to_vec(), signed_head: None });
-        parts.chain([Order::Checkpoint { checkpoint }]).collect()
+            .map(|part| SignerRequest::Extend { entries: part.to_vec(), signed_head: None });
+        parts.chain([SignerRequest::Checkpoint { checkpoint }]).collect()
     }
 
     /// Stops a signer's process and starts it again.

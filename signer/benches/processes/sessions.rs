@@ -4,7 +4,7 @@
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
 use strongroom_domain::key::{KeyChange, RoundPublished};
-use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
+use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::transfer::AttemptSigned;
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
 use strongroom_domain_testkit::names::{MAKER, clock};
@@ -42,7 +42,7 @@ impl Cluster {
 
     /// Runs the key's ceremony.
     pub(crate) fn create_key(&mut self, key: KeyId) {
-        self.rounds(Work::Ceremony { key });
+        self.rounds(SessionPurpose::Ceremony { key });
     }
 
     /// Requests new shares for the same holders and approves them. Returns the new epoch.
@@ -62,14 +62,14 @@ impl Cluster {
 
     /// Runs the change of shares.
     pub(crate) fn refresh(&mut self, key: KeyId, epoch: u32) {
-        self.rounds(Work::Change { key, epoch });
+        self.rounds(SessionPurpose::Change { key, epoch });
     }
 
     /// Runs rounds until all signers have confirmed the result. The log carries their broadcasts.
-    fn rounds(&mut self, work: Work) {
-        let (Work::Ceremony { key } | Work::Change { key, .. }) = work else { panic!() };
+    fn rounds(&mut self, work: SessionPurpose) {
+        let (SessionPurpose::Ceremony { key } | SessionPurpose::Change { key, .. }) = work else { panic!() };
         // The shares of a new key have epoch 1.
-        let epoch = if let Work::Change { epoch, .. } = work { epoch } else { 1 };
+        let epoch = if let SessionPurpose::Change { epoch, .. } = work { epoch } else { 1 };
         let mut previous_letters: Vec<PrivateMessage> = Vec::new();
         for round in 1.. {
             let order = |signer| {
@@ -77,7 +77,7 @@ impl Cluster {
                 let session = Bytes::default();
                 (
                     signer,
-                    Order::Step { work, session, round, broadcasts: Vec::new(), private_messages },
+                    SignerRequest::Step { work, session, round, broadcasts: Vec::new(), private_messages },
                 )
             };
             let orders = (0..self.ids.len()).map(order).collect();
@@ -86,7 +86,7 @@ impl Cluster {
             let mut ended = 0;
             for (signer, reply) in self.ids.clone().into_iter().zip(self.ask(orders)) {
                 match reply {
-                    Reply::Stepped { message: package, private_messages: sealed } => {
+                    SignerResponse::Stepped { message: package, private_messages: sealed } => {
                         private_messages.extend(sealed);
                         if !package.as_slice().is_empty() {
                             let broadcast = RoundPublished { signer, epoch, round, package };
@@ -94,11 +94,11 @@ impl Cluster {
                             published = true;
                         }
                     }
-                    Reply::Confirmed { confirmed } => {
+                    SignerResponse::Confirmed { confirmed } => {
                         self.ledger.run(Command::ConfirmKey { key, confirmed });
                         ended += 1;
                     }
-                    Reply::EpochConfirmed { confirmed } => {
+                    SignerResponse::EpochConfirmed { confirmed } => {
                         self.ledger.run(Command::ConfirmEpoch { key, confirmed });
                         ended += 1;
                     }
@@ -120,7 +120,7 @@ impl Cluster {
         let context = TransferContext::of(&self.ledger.state, transfer).unwrap();
         let payloads = check(&context, clock()).unwrap().sign;
         let active = self.ledger.state.keys[&wallet.key].existing().unwrap().clone();
-        let work = Work::Attempt { transfer, attempt: 1 };
+        let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
         let signers = wallet.signers.clone();
         let places: Vec<usize> = signers.iter().map(|signer| self.place(*signer)).collect();
@@ -132,13 +132,13 @@ impl Cluster {
                 let private_messages = self.letters_to(*place, &previous_letters);
                 let session = session.clone();
                 let broadcasts = previous_broadcasts.clone();
-                (*place, Order::Step { work, session, round, broadcasts, private_messages })
+                (*place, SignerRequest::Step { work, session, round, broadcasts, private_messages })
             };
             let orders = places.iter().map(order).collect();
             let mut round_broadcasts = Vec::new();
             let mut next = Vec::new();
             for (signer, reply) in signers.iter().copied().zip(self.ask(orders)) {
-                let Reply::Stepped { message, private_messages } = reply else {
+                let SignerResponse::Stepped { message, private_messages } = reply else {
                     panic!("{reply:?}")
                 };
                 next.extend(private_messages);
@@ -163,8 +163,8 @@ pub(crate) fn frost_round(
     session: &Bytes,
     round: u16,
     broadcasts: Vec<SignerBroadcast>,
-) -> Order {
-    let work = Work::Attempt { transfer, attempt: 1 };
+) -> SignerRequest {
+    let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let session = session.clone();
-    Order::Step { work, session, round, broadcasts, private_messages: Vec::new() }
+    SignerRequest::Step { work, session, round, broadcasts, private_messages: Vec::new() }
 }

@@ -3,7 +3,7 @@
 //! library.
 
 use strongroom_domain::Bytes;
-use strongroom_domain::protocol::{Reply, SignerBroadcast};
+use strongroom_domain::protocol::{SignerResponse, SignerBroadcast};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
@@ -49,7 +49,7 @@ pub(crate) fn measure(kind: Kind) {
         let second = cluster.ask(vec![(1, commit)]);
         let both = cluster.ids.iter().copied().zip(first.into_iter().chain(second));
         let broadcasts = both.map(|(signer, reply)| {
-            let Reply::Stepped { message, .. } = reply else { panic!("{reply:?}") };
+            let SignerResponse::Stepped { message, .. } = reply else { panic!("{reply:?}") };
             SignerBroadcast { signer, message }
         });
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());

@@ -6,7 +6,7 @@
 use strongroom_domain::{
     Bytes, KeyId, ErrorCode, SignerId,
     key::{Ceremony, Confirmed, Key},
-    protocol::Reply,
+    protocol::SignerResponse,
     statement,
 };
 
@@ -42,13 +42,13 @@ impl Signer {
         key: KeyId,
         public_key: Bytes,
         package: Bytes,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let log = self.follower().audited()?.state().charter.in_force()?.log;
         let text = statement::confirmation(log, key, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
         let confirmed =
             Confirmed { signer: self.id, public_key, public_package: package, signature };
-        Ok(Reply::Confirmed { confirmed })
+        Ok(SignerResponse::Confirmed { confirmed })
     }
 
     /// The public key in the charter for messages to a signer.

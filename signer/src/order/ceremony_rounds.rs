@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode, SignerId,
     key::Protocol,
-    protocol::{PrivateMessage, Reply, Work},
+    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
 };
 use strongroom_secrets::{Secret, sync_directory};
 
@@ -38,7 +38,7 @@ const MAX_CEREMONIES: usize = 16;
 #[derive(Default)]
 pub(super) struct Ceremonies {
     /// Each with its number in the order in which they began.
-    running: BTreeMap<Work, (u64, Arc<Mutex<RunningCeremony>>)>,
+    running: BTreeMap<SessionPurpose, (u64, Arc<Mutex<RunningCeremony>>)>,
     /// The number of the latest ceremony.
     begun: u64,
 }
@@ -54,7 +54,7 @@ struct RunningCeremony {
 
 /// A ceremony as the log describes it.
 pub(super) struct CeremonyTask {
-    pub(super) work: Work,
+    pub(super) work: SessionPurpose,
     pub(super) protocol: &'static dyn ThresholdProtocol,
     /// The new share.
     pub(super) share_name: ShareName,
@@ -94,7 +94,7 @@ impl CeremonyTask {
 
 impl Ceremonies {
     /// Finds a ceremony, or begins one.
-    fn get(&mut self, work: Work) -> Arc<Mutex<RunningCeremony>> {
+    fn get(&mut self, work: SessionPurpose) -> Arc<Mutex<RunningCeremony>> {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
             let least_needed = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
                 // A locked ceremony is in use.
@@ -130,14 +130,14 @@ impl Signer {
         key: KeyId,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let position =
             if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
         let protocol = threshold_protocol(plan.protocol)?;
         let task = CeremonyTask {
-            work: Work::Ceremony { key },
+            work: SessionPurpose::Ceremony { key },
             protocol,
             share_name: self.share_name(key, 1),
             holders: (1..).zip(plan.participants.iter().copied()).collect(),
@@ -179,7 +179,7 @@ impl Signer {
         let sent = index.and_then(|index| ceremony.sent.get(index));
         // Other participants may already have the first messages, and new ones wouldn't match them.
         if let Some((message, private_messages)) = sent.cloned() {
-            return Ok(CeremonyProgress::Sent(Box::new(Reply::Stepped {
+            return Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped {
                 message,
                 private_messages,
             })));
@@ -227,7 +227,7 @@ impl Signer {
                 let message = Bytes(broadcast);
                 ceremony.round = Some(next);
                 ceremony.sent.push((message.clone(), private_messages.clone()));
-                Ok(CeremonyProgress::Sent(Box::new(Reply::Stepped { message, private_messages })))
+                Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped { message, private_messages })))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
             RoundOutcome::PartialSignatures(_) => Err(corrupt("a ceremony ended with signatures")),
@@ -345,7 +345,7 @@ pub(super) static NO_SESSION: Bytes = Bytes(Vec::new());
 
 pub(super) enum CeremonyProgress {
     /// This signer's messages. Another round follows.
-    Sent(Box<Reply>),
+    Sent(Box<SignerResponse>),
     Share(Arc<dyn KeyShare>),
 }
 
@@ -369,7 +369,7 @@ pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -
 
 #[cfg(test)]
 mod tests {
-    use strongroom_domain::{Bytes, KeyId, SignerId, protocol::Work};
+    use strongroom_domain::{Bytes, KeyId, SignerId, protocol::SessionPurpose};
     use uuid::Uuid;
 
     use super::CeremonyTask;
@@ -379,7 +379,7 @@ mod tests {
     fn a_repeated_ceremony_encrypts_for_another_session() {
         let signer = SignerId(Uuid::nil());
         let task = |broadcast: u8| CeremonyTask {
-            work: Work::Change { key: KeyId(Uuid::nil()), epoch: 2 },
+            work: SessionPurpose::Change { key: KeyId(Uuid::nil()), epoch: 2 },
             protocol: &Dkls23,
             share_name: name(1, 2),
             holders: [(1, signer)].into(),

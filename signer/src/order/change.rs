@@ -7,7 +7,7 @@
 use strongroom_domain::{
     Bytes, KeyId, LogId, Refusal, ErrorCode,
     key::{ActiveKey, Change, EpochConfirmed},
-    protocol::{PrivateMessage, Reply, Work},
+    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
     statement,
 };
 
@@ -32,8 +32,8 @@ struct OwnChange {
 }
 
 impl OwnChange {
-    fn work(&self) -> Work {
-        Work::Change { key: self.active.plan.key, epoch: self.change.epoch }
+    fn work(&self) -> SessionPurpose {
+        SessionPurpose::Change { key: self.active.plan.key, epoch: self.change.epoch }
     }
 
     fn plan(&self) -> CeremonyPlan {
@@ -65,7 +65,7 @@ impl Signer {
         epoch: u32,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let own_change = self.approved_change(key, epoch, round)?;
         let protocol = threshold_protocol(own_change.active.plan.protocol)?;
         let task = CeremonyTask {
@@ -134,7 +134,7 @@ impl Signer {
     }
 
     /// Confirms with this signer's signature that its new share is on disk.
-    fn confirm_epoch(&self, own_change: &OwnChange, share: &dyn KeyShare) -> Reply {
+    fn confirm_epoch(&self, own_change: &OwnChange, share: &dyn KeyShare) -> SignerResponse {
         let key = own_change.active.plan.key;
         let epoch = own_change.change.epoch;
         let public_key = Bytes(share.public_key());
@@ -150,6 +150,6 @@ impl Signer {
         let signature = self.identity.sign_text(&text);
         let signer = self.id;
         let confirmed = EpochConfirmed { signer, epoch, public_key, public_package, signature };
-        Reply::EpochConfirmed { confirmed }
+        SignerResponse::EpochConfirmed { confirmed }
     }
 }

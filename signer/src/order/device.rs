@@ -6,7 +6,7 @@ use strongroom_chains::TokenPublic;
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode,
     key::{ActiveKey, Custody, Protocol},
-    protocol::Reply,
+    protocol::SignerResponse,
 };
 use strongroom_keystore::pkcs11::{KeyKind, TimedToken, TokenError, TokenKey, possession_digest};
 use strongroom_vault::{Vault, VaultError};
@@ -30,7 +30,7 @@ impl Signer {
 
     /// Creates the key if this signer is the first participant, or finds the one that the first created. Each signer
     /// tries the key before confirming it.
-    pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<Reply, OrderError> {
+    pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
         let (ceremony, _) = self.approved_ceremony(key, Evidence::of_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
         if protocol.custody() != Custody::Whole {
@@ -92,7 +92,7 @@ impl Signer {
     }
 
     /// Checks that this signer can use a key now. A device signs a challenge, and a file is decrypted.
-    pub(super) fn probe(&self, key: KeyId) -> Result<Reply, OrderError> {
+    pub(super) fn probe(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
         let active = logged_key(self.follower().audited()?.state(), key)?.active()?.clone();
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         // A signer that can't write its journal can't sign, whatever its keys can do.
@@ -105,7 +105,7 @@ impl Signer {
                 self.share(&active)?;
             }
         }
-        Ok(Reply::Usable)
+        Ok(SignerResponse::Usable)
     }
 
     /// Signs a message, which is a digest for ECDSA, and verifies the signature.

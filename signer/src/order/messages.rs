@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, ErrorCode, SignerId,
     key::Protocol,
-    protocol::{PrivateMessage, Work},
+    protocol::{PrivateMessage, SessionPurpose},
 };
 use strongroom_secrets::Secret;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
 
 /// The session that messages belong to.
 pub(super) struct SessionContext<'a> {
-    pub(super) work: Work,
+    pub(super) work: SessionPurpose,
     /// Chosen by the server for signing. A ceremony has its broadcasts of round 1 here.
     pub(super) session: &'a Bytes,
     pub(super) protocol: Protocol,
@@ -29,29 +29,29 @@ pub(super) struct SessionContext<'a> {
 
 /// A unique id for a session. The first byte is different for each kind of work, so a
 /// message for one kind can't be used in another.
-pub(super) fn unique_session_id(work: Work, session: &Bytes) -> [u8; 32] {
+pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 32] {
     let mut hash = Sha256::new_with_prefix(DOMAIN);
     match work {
-        Work::Ceremony { key } => {
+        SessionPurpose::Ceremony { key } => {
             hash.update([1]);
             hash.update(key.0.as_bytes());
         }
-        Work::Change { key, epoch } => {
+        SessionPurpose::Change { key, epoch } => {
             hash.update([2]);
             hash.update(key.0.as_bytes());
             hash.update(epoch.to_be_bytes());
         }
-        Work::Proof { key, epoch } => {
+        SessionPurpose::Proof { key, epoch } => {
             hash.update([3]);
             hash.update(key.0.as_bytes());
             hash.update(epoch.to_be_bytes());
         }
-        Work::Attempt { transfer, attempt } => {
+        SessionPurpose::Attempt { transfer, attempt } => {
             hash.update([4]);
             hash.update(transfer.0.as_bytes());
             hash.update(attempt.to_be_bytes());
         }
-        Work::Reserves { key, epoch } => {
+        SessionPurpose::Reserves { key, epoch } => {
             hash.update([5]);
             hash.update(key.0.as_bytes());
             hash.update(epoch.to_be_bytes());
@@ -74,11 +74,11 @@ impl SessionContext<'_> {
 
     fn purpose(&self) -> String {
         let work = match self.work {
-            Work::Ceremony { .. } => "ceremony",
-            Work::Change { .. } => "change",
-            Work::Proof { .. } => "proof",
-            Work::Reserves { .. } => "reserves",
-            Work::Attempt { .. } => "sign",
+            SessionPurpose::Ceremony { .. } => "ceremony",
+            SessionPurpose::Change { .. } => "change",
+            SessionPurpose::Proof { .. } => "proof",
+            SessionPurpose::Reserves { .. } => "reserves",
+            SessionPurpose::Attempt { .. } => "sign",
         };
         format!("{work}/{}", self.protocol.name())
     }

@@ -31,7 +31,7 @@ use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode, SignerId, State, Timestamp, TransferId,
     key::Key,
     policy::Label,
-    protocol::{LogEntry, Order, PrivateMessage, Reply, SignedHead, SignerBroadcast, Work},
+    protocol::{LogEntry, SignerRequest, PrivateMessage, SignerResponse, SignedHead, SignerBroadcast, SessionPurpose},
     signer::ProgramReport,
     transfer::Transfer,
 };
@@ -183,48 +183,48 @@ impl Signer {
 
     /// Carries out an order. Order and reply are JSON.
     pub fn answer(&self, body: &[u8]) -> Vec<u8> {
-        let reply = match serde_json::from_slice::<Order>(body) {
+        let reply = match serde_json::from_slice::<SignerRequest>(body) {
             Ok(order) => self.carry_out(order),
             Err(error) => {
                 // The error quotes the order, so only a part of it is returned.
                 let excerpt: String =
                     error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
                 let reason = format!("not an order: {excerpt}");
-                Reply::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
+                SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
             }
         };
         serde_json::to_vec(&reply).unwrap_or_default()
     }
 
-    pub(crate) fn carry_out(&self, order: Order) -> Reply {
+    pub(crate) fn carry_out(&self, order: SignerRequest) -> SignerResponse {
         let result = match order {
-            Order::Status => Ok(self.status(self.report())),
-            Order::Extend { entries, signed_head } => self.extend(&entries, signed_head),
-            Order::Read { after } => {
+            SignerRequest::Status => Ok(self.status(self.report())),
+            SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),
+            SignerRequest::Read { after } => {
                 let entries = self.follower_mut().entries_after(after);
-                entries.map(|entries| Reply::Entries { entries }).map_err(OrderError::from)
+                entries.map(|entries| SignerResponse::Entries { entries }).map_err(OrderError::from)
             }
-            Order::BeginCeremony { key } => self.begin_ceremony(key),
-            Order::Abstain { transfer } => self.abstain(transfer),
-            Order::SignAlone { transfer, attempt } => self.sign_alone(transfer, attempt),
-            Order::Probe { key } => self.probe(key),
-            Order::Step { work, session, round, broadcasts, private_messages } => {
+            SignerRequest::BeginCeremony { key } => self.begin_ceremony(key),
+            SignerRequest::Abstain { transfer } => self.abstain(transfer),
+            SignerRequest::SignAlone { transfer, attempt } => self.sign_alone(transfer, attempt),
+            SignerRequest::Probe { key } => self.probe(key),
+            SignerRequest::Step { work, session, round, broadcasts, private_messages } => {
                 let broadcasts = broadcasts.as_slice();
                 let encrypted = private_messages.as_slice();
                 self.step(work, RoundMessages { session: &session, round, broadcasts, encrypted })
             }
-            Order::Cosign { old, proof, checkpoint } => self.cosign(old, &proof, &checkpoint),
-            Order::Checkpoint { checkpoint } => self.cover(&checkpoint),
+            SignerRequest::Cosign { old, proof, checkpoint } => self.cosign(old, &proof, &checkpoint),
+            SignerRequest::Checkpoint { checkpoint } => self.cover(&checkpoint),
         };
         match result {
             Ok(reply) => reply,
             Err(OrderError::Refused(refusal)) => {
                 tracing::warn!(rule = %refusal.rule, reason = %refusal.reason, "refused an order");
-                Reply::Refused(refusal)
+                SignerResponse::Refused(refusal)
             }
             Err(OrderError::Unavailable(reason)) => {
                 tracing::warn!(%reason, "can't carry out an order now");
-                Reply::Unavailable { reason }
+                SignerResponse::Unavailable { reason }
             }
             Err(OrderError::Corrupt(reason, culprit)) => {
                 // The server repeats its order every few seconds, so the same problem is logged only once.
@@ -234,28 +234,28 @@ impl Signer {
                     tracing::error!(%reason, ?culprit, "an order failed: alert an operator");
                     last_problem.clone_from(&reason);
                 }
-                Reply::Corrupt { reason, culprit }
+                SignerResponse::Corrupt { reason, culprit }
             }
         }
     }
 
     /// Does this signer's part of a round of a ceremony, a proof or a signing session.
-    fn step(&self, work: Work, messages: RoundMessages<'_>) -> Result<Reply, OrderError> {
+    fn step(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<SignerResponse, OrderError> {
         let RoundMessages { round, encrypted, .. } = messages;
         match work {
-            Work::Ceremony { key } if self.is_multisig(key) => self.multisig_round(key, round),
-            Work::Ceremony { key } => self.generate_share(key, round, encrypted),
-            Work::Change { key, epoch } => self.change_share(key, epoch, round, encrypted),
-            Work::Proof { key, epoch } => self.prove_key(key, epoch, messages),
-            Work::Reserves { key, epoch } => self.prove_wallet(key, epoch, messages),
-            Work::Attempt { transfer, attempt } => self.sign_in_rounds(transfer, attempt, messages),
+            SessionPurpose::Ceremony { key } if self.is_multisig(key) => self.multisig_round(key, round),
+            SessionPurpose::Ceremony { key } => self.generate_share(key, round, encrypted),
+            SessionPurpose::Change { key, epoch } => self.change_share(key, epoch, round, encrypted),
+            SessionPurpose::Proof { key, epoch } => self.prove_key(key, epoch, messages),
+            SessionPurpose::Reserves { key, epoch } => self.prove_wallet(key, epoch, messages),
+            SessionPurpose::Attempt { transfer, attempt } => self.sign_in_rounds(transfer, attempt, messages),
         }
     }
 
-    fn status(&self, report: Option<Box<ProgramReport>>) -> Reply {
+    fn status(&self, report: Option<Box<ProgramReport>>) -> SignerResponse {
         let head = self.follower().head();
         let signed_head = self.consumptions.signed_head();
-        Reply::Status {
+        SignerResponse::Status {
             signer: self.id,
             genesis: Some(self.genesis),
             head,
@@ -273,7 +273,7 @@ impl Signer {
         &self,
         entries: &[LogEntry],
         signed_head: Option<SignedHead>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let mut follower = self.follower_mut();
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);

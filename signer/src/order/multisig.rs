@@ -12,7 +12,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode, SignerId,
     key::{ActiveKey, Ceremony, Key},
-    protocol::Reply,
+    protocol::SignerResponse,
     transfer::Attempts,
 };
 use strongroom_keystore::pkcs11::{KeyKind, TokenKey};
@@ -56,7 +56,7 @@ impl Signer {
 
     /// Does this signer's part of a multisig key's ceremony. In round 1 it publishes its own key,
     /// in round 2 it confirms the descriptor.
-    pub(super) fn multisig_round(&self, key: KeyId, round: u16) -> Result<Reply, OrderError> {
+    pub(super) fn multisig_round(&self, key: KeyId, round: u16) -> Result<SignerResponse, OrderError> {
         let position =
             if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
@@ -67,7 +67,7 @@ impl Signer {
             1 => {
                 self.require_encryption()?;
                 let message = Bytes(self.own_expression(key, shape)?.to_string().into_bytes());
-                Ok(Reply::Stepped { message, private_messages: Vec::new() })
+                Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, shape, &ceremony),
             _ => refuse(ErrorCode::SignerProtocol, format!("a multisig ceremony has no round {round}")),
@@ -79,7 +79,7 @@ impl Signer {
         key: KeyId,
         shape: Shape,
         ceremony: &Ceremony,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let Some(published) = ceremony.rounds.get(&1) else {
             return refuse(ErrorCode::SignerLogBehind, "the first round is not complete in the log");
         };
@@ -162,7 +162,7 @@ impl Signer {
     }
 
     /// Signs an attempt that is recorded as consumed.
-    pub(super) fn cosign_payment(&self, checked: &Checked) -> Result<Reply, OrderError> {
+    pub(super) fn cosign_payment(&self, checked: &Checked) -> Result<SignerResponse, OrderError> {
         let chain = Chain::of(checked.network).ok();
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
@@ -178,7 +178,7 @@ impl Signer {
         &self,
         active: &ActiveKey,
         unsigned: &UnsignedTx,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let places = Places::of_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
@@ -197,7 +197,7 @@ impl Signer {
         let partial = Partial { place, signatures };
         unsigned.check_partial(&partial).map_err(invalid_signature)?;
         let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec()));
-        Ok(Reply::Signatures { signatures: signatures.collect() })
+        Ok(SignerResponse::Signatures { signatures: signatures.collect() })
     }
 
     /// This signer's signature of a text, which its wallet signs as a message (BIP 322).
@@ -205,7 +205,7 @@ impl Signer {
         &self,
         sender: Sender<'_>,
         text: &str,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         self.sign_multisig(sender.key, &UnsignedTx::of_message(sender, text).map_err(corrupt)?)
     }
 
@@ -214,7 +214,7 @@ impl Signer {
         &self,
         active: &ActiveKey,
         statement: &str,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let epoch = active.epoch;
         let digest = digest(statement);
         let places = Places::of_key(active).map_err(corrupt)?;
@@ -227,7 +227,7 @@ impl Signer {
         };
         verify_cosigner(&places.descriptor, place, epoch, statement, &signature)
             .map_err(invalid_signature)?;
-        Ok(Reply::Signatures { signatures: vec![signature] })
+        Ok(SignerResponse::Signatures { signatures: vec![signature] })
     }
 }
 

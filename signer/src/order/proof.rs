@@ -10,7 +10,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AddressPath, KeyId, Network, Refusal, ErrorCode, State,
     key::{ActiveKey, Custody, Key, Proof},
-    protocol::{Reply, Work},
+    protocol::{SignerResponse, SessionPurpose},
     statement,
 };
 
@@ -28,7 +28,7 @@ impl Signer {
         key: KeyId,
         epoch: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let refuse = |reason: String| Err(Refusal::new(ErrorCode::SignerKey, reason));
         let statement = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
@@ -45,12 +45,12 @@ impl Signer {
         match (active.plan.protocol.custody(), messages.round) {
             (Custody::Shares, _) => {
                 let payload = payload(active.plan.protocol, epoch, &text);
-                self.prove_in_rounds(&active, Work::Proof { key, epoch }, payload, messages)
+                self.prove_in_rounds(&active, SessionPurpose::Proof { key, epoch }, payload, messages)
             }
             (Custody::Whole, 1) => {
                 let signatures = vec![self.sign_in_device(&active, digest(&text).to_vec())?];
                 verify_proof(&active, epoch, &text, &signatures).map_err(invalid_signature)?;
-                Ok(Reply::Signatures { signatures })
+                Ok(SignerResponse::Signatures { signatures })
             }
             (Custody::Cosigners, 1) => self.prove_as_cosigner(&active, &text),
             (Custody::Whole | Custody::Cosigners, round) => refuse_round(&active, round),
@@ -65,7 +65,7 @@ impl Signer {
         key: KeyId,
         epoch: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let statement = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
             let log = state.charter.in_force()?.log;
@@ -86,13 +86,13 @@ impl Signer {
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
         match (active.plan.protocol.custody(), messages.round) {
             (Custody::Shares, _) => {
-                self.prove_in_rounds(&active, Work::Reserves { key, epoch }, payload, messages)
+                self.prove_in_rounds(&active, SessionPurpose::Reserves { key, epoch }, payload, messages)
             }
             (Custody::Whole, 1) => {
                 let signature = self.sign_in_device(&active, payload.message)?;
                 form.assemble_message(sender, &text, &raw_signature(&signature)?)
                     .map_err(invalid_signature)?;
-                Ok(Reply::Signatures { signatures: vec![signature] })
+                Ok(SignerResponse::Signatures { signatures: vec![signature] })
             }
             (Custody::Cosigners, 1) => self.cosign_message(sender, &text),
             (Custody::Whole | Custody::Cosigners, round) => refuse_round(&active, round),
@@ -124,7 +124,7 @@ impl Signer {
     }
 }
 
-fn refuse_round(active: &ActiveKey, round: u16) -> Result<Reply, OrderError> {
+fn refuse_round(active: &ActiveKey, round: u16) -> Result<SignerResponse, OrderError> {
     let protocol = active.plan.protocol.name();
     refuse(ErrorCode::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
 }

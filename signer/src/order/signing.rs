@@ -9,7 +9,7 @@ use strongroom_domain::{
     Intent, Refusal, ErrorCode, Timestamp, TransferId,
     audit::Audited,
     key::{Custody, Protocol},
-    protocol::Reply,
+    protocol::SignerResponse,
     statement,
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
@@ -126,7 +126,7 @@ impl Signer {
     }
 
     /// Promises never to sign a payment of the transfer. Refuses if an attempt was consumed.
-    pub(super) fn abstain(&self, transfer: TransferId) -> Result<Reply, OrderError> {
+    pub(super) fn abstain(&self, transfer: TransferId) -> Result<SignerResponse, OrderError> {
         let follower = self.follower();
         let state = follower.audited()?.state();
         let logged = logged_transfer(state, transfer)?;
@@ -148,7 +148,7 @@ impl Signer {
         self.consumptions.abstain(transfer)?;
         drop(follower);
         let text = statement::abstention(log, transfer, self.id);
-        Ok(Reply::Abstained { signature: self.identity.sign_text(&text) })
+        Ok(SignerResponse::Abstained { signature: self.identity.sign_text(&text) })
     }
 
     /// Signs an attempt with a key that this signer's token or Vault holds as a whole, or as a cosigner. Each cosigner
@@ -157,7 +157,7 @@ impl Signer {
         &self,
         transfer: TransferId,
         attempt: u32,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let checked =
             self.consume(transfer, attempt, |protocol| protocol.custody() != Custody::Shares)?;
         if checked.active.plan.protocol.custody() == Custody::Cosigners {
@@ -170,7 +170,7 @@ impl Signer {
         // Verifies the whole transaction before anything is returned.
         let raw_signatures = signatures.iter().map(raw_signature).collect::<Result<Vec<_>, _>>()?;
         checked.assemble(&raw_signatures).map_err(invalid_signature)?;
-        Ok(Reply::Signatures { signatures })
+        Ok(SignerResponse::Signatures { signatures })
     }
 }
 

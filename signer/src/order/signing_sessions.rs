@@ -11,7 +11,7 @@ use std::{
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode, SignerId, TransferId,
     key::ActiveKey,
-    protocol::{Reply, SignerBroadcast, Work},
+    protocol::{SignerResponse, SignerBroadcast, SessionPurpose},
 };
 use strongroom_secrets::Secret;
 
@@ -61,7 +61,7 @@ struct TargetSessions {
 /// A session between two rounds.
 struct Waiting {
     session: Bytes,
-    work: Work,
+    work: SessionPurpose,
     /// The last round in which this signer sent messages.
     sent: u16,
     /// The consumed attempt, if the session signs one.
@@ -105,7 +105,7 @@ impl Sessions {
     }
 
     /// Removes the session, so that its nonces can't be used twice.
-    fn take(&mut self, work: Work, session: &Bytes, round: u16) -> Option<Waiting> {
+    fn take(&mut self, work: SessionPurpose, session: &Bytes, round: u16) -> Option<Waiting> {
         self.by_target.get_mut(&target(work))?.waiting.take_if(|waiting| {
             waiting.session == *session
                 && waiting.work == work
@@ -122,17 +122,17 @@ impl Sessions {
     }
 }
 
-fn target(work: Work) -> Target {
+fn target(work: SessionPurpose) -> Target {
     match work {
-        Work::Ceremony { key }
-        | Work::Change { key, .. }
-        | Work::Proof { key, .. }
-        | Work::Reserves { key, .. } => Target::Key(key),
-        Work::Attempt { transfer, .. } => Target::Transfer(transfer),
+        SessionPurpose::Ceremony { key }
+        | SessionPurpose::Change { key, .. }
+        | SessionPurpose::Proof { key, .. }
+        | SessionPurpose::Reserves { key, .. } => Target::Key(key),
+        SessionPurpose::Attempt { transfer, .. } => Target::Transfer(transfer),
     }
 }
 
-fn context<'a>(work: Work, session: &'a Bytes, active: &'a ActiveKey) -> SessionContext<'a> {
+fn context<'a>(work: SessionPurpose, session: &'a Bytes, active: &'a ActiveKey) -> SessionContext<'a> {
     SessionContext { work, session, protocol: active.plan.protocol, holders: &active.holders }
 }
 
@@ -147,8 +147,8 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<Reply, OrderError> {
-        let work = Work::Attempt { transfer, attempt };
+    ) -> Result<SignerResponse, OrderError> {
+        let work = SessionPurpose::Attempt { transfer, attempt };
         if messages.round == 1 {
             self.require_new(work, messages)?;
             let has_shares = |protocol| threshold::protocol(protocol).is_some();
@@ -174,10 +174,10 @@ impl Signer {
     pub(super) fn prove_in_rounds(
         &self,
         active: &ActiveKey,
-        work: Work,
+        work: SessionPurpose,
         payload: SigningPayload,
         messages: RoundMessages<'_>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         if messages.round == 1 {
             self.require_new(work, messages)?;
             // In round 1, broadcasts only name the signers.
@@ -197,7 +197,7 @@ impl Signer {
         self.continue_session(waiting, messages)
     }
 
-    fn require_new(&self, work: Work, messages: RoundMessages<'_>) -> Result<(), OrderError> {
+    fn require_new(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<(), OrderError> {
         if messages.session.as_slice().len() != SESSION_BYTES {
             return refuse(ErrorCode::SignerProtocol, "a session's id must have 16 bytes");
         }
@@ -210,7 +210,7 @@ impl Signer {
         Ok(())
     }
 
-    fn take_waiting(&self, work: Work, messages: RoundMessages<'_>) -> Result<Waiting, OrderError> {
+    fn take_waiting(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<Waiting, OrderError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
             None => refuse(ErrorCode::SignerProtocol, "this session has no such round: begin a new one"),
@@ -220,13 +220,13 @@ impl Signer {
     /// Answers round 1 of a new session.
     fn begin_session(
         &self,
-        work: Work,
+        work: SessionPurpose,
         session: &Bytes,
         active: ActiveKey,
         checked: Option<Checked>,
         signers: BTreeSet<SignerId>,
         payloads: Vec<SigningPayload>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         self.consumptions.require_unbanned(active.plan.key, active.epoch, &signers)?;
         let share = self.share(&active)?;
         let context = context(work, session, &active);
@@ -248,12 +248,12 @@ impl Signer {
         let session = session.clone();
         let waiting = Waiting { session, work, sent: 1, checked, active, signers, round };
         self.sessions().begin(target(work), waiting)?;
-        Ok(Reply::Stepped { message: Bytes(output.broadcast), private_messages })
+        Ok(SignerResponse::Stepped { message: Bytes(output.broadcast), private_messages })
     }
 
     /// Whether the server would name this signer as a cheat for an invalid partial signature in a session that begins now.
     /// The server first repeats a transfer's session (decision 0042).
-    fn may_be_accused(&self, work: Work) -> bool {
+    fn may_be_accused(&self, work: SessionPurpose) -> bool {
         let target @ Target::Transfer(_) = target(work) else { return true };
         self.sessions().by_target.contains_key(&target)
     }
@@ -262,7 +262,7 @@ impl Signer {
         &self,
         waiting: Waiting,
         messages: RoundMessages<'_>,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let key = waiting.active.plan.key;
         let epoch = waiting.active.epoch;
         // Each check of a private message can reveal a bit to a cheater. So the sessions of a key
@@ -300,10 +300,10 @@ impl Signer {
                 let sent = messages.round;
                 let next = Waiting { session, work, sent, checked, active, signers, round: next };
                 self.sessions().put_back(next);
-                Ok(Reply::Stepped { message: Bytes(broadcast), private_messages })
+                Ok(SignerResponse::Stepped { message: Bytes(broadcast), private_messages })
             }
             RoundOutcome::PartialSignatures(bytes) => {
-                Ok(Reply::Stepped { message: Bytes(bytes), private_messages: Vec::new() })
+                Ok(SignerResponse::Stepped { message: Bytes(bytes), private_messages: Vec::new() })
             }
             RoundOutcome::NewShare(_) => Err(corrupt("a signing session ended with a share")),
         }

@@ -12,7 +12,7 @@ use strongroom_domain::{
     charter::Role,
     check_trusted, granted_call,
     policy::Label,
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
     signer::Visited,
     statement,
     transfer::{Attempts, BatchPayout, ReturnPurpose, Transfer, TransferRequest},
@@ -107,11 +107,11 @@ impl Signer {
         while let Some(order) = orders.pop_front() {
             let reply = self.carry_out_with_custodians(&order, &visitors.custodians, screen)?;
             let Some(reply) = reply else { continue };
-            if let (Order::SignAlone { transfer, .. }, Reply::Refused(refusal)) = (&order, &reply)
+            if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) = (&order, &reply)
                 && refusal.rule == ErrorCode::CustodianRefused
             {
                 // Otherwise the transfer could only end after another visit.
-                orders.push_front(Order::Abstain { transfer: *transfer });
+                orders.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
             answers.push((order, reply));
         }
@@ -189,21 +189,21 @@ impl Signer {
     /// for another visit.
     fn carry_out_with_custodians(
         &self,
-        order: &Order,
+        order: &SignerRequest,
         custodians: &BTreeSet<PersonId>,
         screen: &mut Screen<'_>,
-    ) -> Result<Option<Reply>, VisitError> {
-        if let Order::SignAlone { transfer, attempt } = *order {
+    ) -> Result<Option<SignerResponse>, VisitError> {
+        if let SignerRequest::SignAlone { transfer, attempt } = *order {
             match self.ask_custodians(transfer, attempt, custodians, screen)? {
                 Decision::Sign => {}
-                Decision::Answer(refusal) => return Ok(Some(Reply::Refused(refusal))),
+                Decision::Answer(refusal) => return Ok(Some(SignerResponse::Refused(refusal))),
                 Decision::Leave => return Ok(None),
             }
         }
         let reply = self.carry_out(order.clone());
         screen.say(&format!("{}: {}", describe_order(order), describe_reply(&reply)))?;
         // It can be tried again today, for example once the HSM is connected.
-        Ok(Some(reply).filter(|reply| !matches!(reply, Reply::Unavailable { .. })))
+        Ok(Some(reply).filter(|reply| !matches!(reply, SignerResponse::Unavailable { .. })))
     }
 
     /// Shows a payment to the custodians, and asks them whether to sign it.
@@ -346,33 +346,33 @@ fn refuse_approvers(
     Some(Refusal::new(ErrorCode::CustodianApproved, reason))
 }
 
-fn describe_order(order: &Order) -> String {
+fn describe_order(order: &SignerRequest) -> String {
     match order {
-        Order::BeginCeremony { key } => format!("create key {key}"),
-        Order::Probe { key } => format!("test key {key}"),
-        Order::SignAlone { transfer, .. } => format!("sign transfer {transfer}"),
-        Order::Abstain { transfer } => format!("promise not to sign transfer {transfer}"),
-        Order::Step { work, round, .. } => match work {
-            Work::Ceremony { key } => format!("create key {key}, round {round}"),
-            Work::Proof { key, .. } => format!("show that key {key} can sign"),
-            Work::Reserves { key, .. } => format!("sign for the reserves of key {key}"),
-            Work::Change { key, .. } => format!("change the shares of key {key}"),
-            Work::Attempt { transfer, .. } => format!("sign transfer {transfer}"),
+        SignerRequest::BeginCeremony { key } => format!("create key {key}"),
+        SignerRequest::Probe { key } => format!("test key {key}"),
+        SignerRequest::SignAlone { transfer, .. } => format!("sign transfer {transfer}"),
+        SignerRequest::Abstain { transfer } => format!("promise not to sign transfer {transfer}"),
+        SignerRequest::Step { work, round, .. } => match work {
+            SessionPurpose::Ceremony { key } => format!("create key {key}, round {round}"),
+            SessionPurpose::Proof { key, .. } => format!("show that key {key} can sign"),
+            SessionPurpose::Reserves { key, .. } => format!("sign for the reserves of key {key}"),
+            SessionPurpose::Change { key, .. } => format!("change the shares of key {key}"),
+            SessionPurpose::Attempt { transfer, .. } => format!("sign transfer {transfer}"),
         },
-        Order::Status
-        | Order::Extend { .. }
-        | Order::Read { .. }
-        | Order::Cosign { .. }
-        | Order::Checkpoint { .. } => "read the log".to_owned(),
+        SignerRequest::Status
+        | SignerRequest::Extend { .. }
+        | SignerRequest::Read { .. }
+        | SignerRequest::Cosign { .. }
+        | SignerRequest::Checkpoint { .. } => "read the log".to_owned(),
     }
 }
 
-fn describe_reply(reply: &Reply) -> String {
-    if let Reply::Refused(refusal) = reply {
+fn describe_reply(reply: &SignerResponse) -> String {
+    if let SignerResponse::Refused(refusal) = reply {
         format!("refused, {refusal}")
-    } else if let Reply::Unavailable { reason } = reply {
+    } else if let SignerResponse::Unavailable { reason } = reply {
         format!("not possible now, {reason}")
-    } else if let Reply::Corrupt { reason, .. } = reply {
+    } else if let SignerResponse::Corrupt { reason, .. } = reply {
         format!("FAILED, {reason}")
     } else {
         "done".to_owned()

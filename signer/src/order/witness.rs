@@ -5,7 +5,7 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_domain::{Refusal, ErrorCode, charter::CharterInForce, protocol::Reply};
+use strongroom_domain::{Refusal, ErrorCode, charter::CharterInForce, protocol::SignerResponse};
 use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
     witness::accept,
@@ -22,7 +22,7 @@ impl Signer {
         old: u64,
         proof: &[Digest],
         checkpoint: &str,
-    ) -> Result<Reply, OrderError> {
+    ) -> Result<SignerResponse, OrderError> {
         let request = AddCheckpoint { old, proof: proof.to_vec(), checkpoint: note(checkpoint)? };
         // Locked until the end, so that no other order compares with the same last tree.
         let mut last_cosigned = self.consumptions.cosigned();
@@ -38,7 +38,7 @@ impl Signer {
         let log = charter.log_verifier().map_err(unusable)?;
         let accepted = match accept(previous, &log, &request) {
             Ok(accepted) => accepted,
-            Err(WitnessRefusal::Conflict { size }) => return Ok(Reply::WitnessConflict { size }),
+            Err(WitnessRefusal::Conflict { size }) => return Ok(SignerResponse::WitnessConflict { size }),
             // The log's two keys signed it, but it is another history than this signer's.
             Err(error @ WitnessRefusal::Inconsistent(_)) if is_fork(&follower, &request) => {
                 return refuse(ErrorCode::SignerLogFork, error.to_string());
@@ -56,12 +56,12 @@ impl Signer {
         let signature = key
             .cosign(&accepted, self.now())
             .map_err(|error| corrupt(format!("can't cosign the checkpoint: {error}")))?;
-        Ok(Reply::Cosigned { signature: signature.to_string() })
+        Ok(SignerResponse::Cosigned { signature: signature.to_string() })
     }
 
     /// Remembers the witnesses' cosignatures of a checkpoint, so that orders can rely on its
     /// entries.
-    pub(super) fn cover(&self, checkpoint: &str) -> Result<Reply, OrderError> {
+    pub(super) fn cover(&self, checkpoint: &str) -> Result<SignerResponse, OrderError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
         let policy = current_charter(&follower)?.majority_policy().map_err(unusable)?;
@@ -94,7 +94,7 @@ impl Signer {
         if is_news {
             self.consumptions.record_mark(mark)?;
         }
-        Ok(Reply::Covered { size })
+        Ok(SignerResponse::Covered { size })
     }
 }
 

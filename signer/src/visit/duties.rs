@@ -7,7 +7,7 @@
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
     key::{ActiveKey, Ceremony, Custody, Key, Proof},
-    protocol::{Order, Work},
+    protocol::{SignerRequest, SessionPurpose},
     statement,
     transfer::{Attempts, Transfer},
 };
@@ -15,7 +15,7 @@ use strongroom_domain::{
 use crate::order::is_signature_logged;
 
 /// Returns the orders in a sequence in which they can be carried out.
-pub fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<Order> {
+pub fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
     let keys = state.keys.iter().flat_map(|(id, key)| key_orders(state, *id, key, me));
     let transfers = state.open_transfers.iter().flat_map(|id| match state.transfers.get(id) {
         Some(Transfer::Signing(attempts)) => transfer_orders(state, *id, attempts, me, now),
@@ -25,14 +25,14 @@ pub fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<Order> {
 }
 
 /// Orders a round in which this signer needs no messages from other participants.
-fn round_order(work: Work, round: u16) -> Order {
+fn round_order(work: SessionPurpose, round: u16) -> SignerRequest {
     let session = Bytes::default();
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
-    Order::Step { work, session, round, broadcasts, private_messages }
+    SignerRequest::Step { work, session, round, broadcasts, private_messages }
 }
 
-fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<Order> {
+fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<SignerRequest> {
     match key {
         Key::Ceremony(ceremony) if ceremony.plan.participants.contains(&me) => {
             ceremony_orders(id, ceremony, me)
@@ -49,21 +49,21 @@ fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<Order> {
     }
 }
 
-fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<Order> {
+fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
     let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.custody() {
         // The server runs all rounds again each time, so it also needs the answers of the first.
         Custody::Cosigners => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
-            (1..=last).map(|round| round_order(Work::Ceremony { key }, round)).collect()
+            (1..=last).map(|round| round_order(SessionPurpose::Ceremony { key }, round)).collect()
         }
         // The first participant creates the key, and the others find copies of it in their HSMs. Each
         // waits for the one before.
         Custody::Whole => {
             let next = participants.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.filter(|next| **next == me)
-                .map(|_| Order::BeginCeremony { key })
+                .map(|_| SignerRequest::BeginCeremony { key })
                 .into_iter()
                 .collect()
         }
@@ -73,13 +73,13 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<Order> 
 }
 
 /// Returns the orders for a key in use. The first only tests whether the signer can still use it.
-fn active_key_orders(state: &State, key: KeyId, active: &ActiveKey) -> Vec<Order> {
-    let mut duties = vec![Order::Probe { key }];
+fn active_key_orders(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
+    let mut duties = vec![SignerRequest::Probe { key }];
     if !matches!(active.proof, Proof::Given { epoch } if epoch == active.epoch) {
-        duties.push(round_order(Work::Proof { key, epoch: active.epoch }, 1));
+        duties.push(round_order(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
     }
     if let Some(epoch) = unproven_epoch(state, active) {
-        duties.push(round_order(Work::Reserves { key, epoch }, 1));
+        duties.push(round_order(SessionPurpose::Reserves { key, epoch }, 1));
     }
     duties
 }
@@ -107,7 +107,7 @@ fn transfer_orders(
     attempts: &Attempts,
     me: SignerId,
     now: Timestamp,
-) -> Vec<Order> {
+) -> Vec<SignerRequest> {
     let current = &attempts.current;
     let key = state.keys.get(&current.key).and_then(|key| key.existing().ok());
     let Some(key) = key.filter(|_| current.signers.contains(&me)) else { return Vec::new() };
@@ -125,12 +125,12 @@ fn transfer_orders(
     let has_expired = ends_at.is_some_and(|ends_at| now >= ends_at);
     let mut duties = Vec::new();
     if is_possible && !has_refused && !is_signature_logged(key, attempts, me) {
-        duties.push(Order::SignAlone { transfer, attempt: current.attempt });
+        duties.push(SignerRequest::SignAlone { transfer, attempt: current.attempt });
     }
     // `returns` is set for a cancellation, and for a child of a signed payment. Then only the chain can
     // end the transfer, and no abstention.
     if attempts.returns.is_none() && (has_expired || has_refused || !is_possible) {
-        duties.push(Order::Abstain { transfer });
+        duties.push(SignerRequest::Abstain { transfer });
     }
     duties
 }

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read as _};
 
 use strongroom_domain::{
     Position, Refusal, ErrorCode,
-    protocol::{LogEntry, Order, Reply},
+    protocol::{LogEntry, SignerRequest, SignerResponse},
 };
 use strongroom_eventlog::EntryRef;
 use strongroom_transport::MAX_BODY;
@@ -47,13 +47,13 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
     let mut summary = MediumSummary::default();
     for line in 1.. {
         let Some(order) = read_order(&mut medium, line)? else { break };
-        if let Order::Extend { entries, .. } = order {
+        if let SignerRequest::Extend { entries, .. } = order {
             let verified = signer.position();
             let new = new_entries(verified, entries)?;
             let count = u64::try_from(new.len()).unwrap_or(0);
             summary.entries = summary.entries.saturating_add(count);
-            accept(signer, Order::Extend { entries: new, signed_head: None })?;
-        } else if matches!(order, Order::Checkpoint { .. }) {
+            accept(signer, SignerRequest::Extend { entries: new, signed_head: None })?;
+        } else if matches!(order, SignerRequest::Checkpoint { .. }) {
             summary.refused = match accept(signer, order) {
                 // The signer may still accept a later checkpoint.
                 Err(MediumError::Refused { refusal, .. })
@@ -73,7 +73,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
 }
 
 /// Reads the order in the next line. Returns `None` at the end of the medium.
-fn read_order(medium: &mut impl BufRead, line: u64) -> Result<Option<Order>, MediumError> {
+fn read_order(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerRequest>, MediumError> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(MAX_BODY).unwrap_or(u64::MAX);
     let count = medium.by_ref().take(limit).read_until(b'\n', &mut bytes);
@@ -105,13 +105,13 @@ fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, M
 }
 
 /// Lets the signer verify and store what the order contains.
-fn accept(signer: &Signer, order: Order) -> Result<(), MediumError> {
+fn accept(signer: &Signer, order: SignerRequest) -> Result<(), MediumError> {
     let reply = signer.carry_out(order);
     let verified = signer.position();
-    if let Reply::Refused(refusal) = reply {
+    if let SignerResponse::Refused(refusal) = reply {
         return Err(MediumError::Refused { verified, refusal });
     }
-    if let Reply::Unavailable { reason } | Reply::Corrupt { reason, .. } = reply {
+    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } = reply {
         return Err(MediumError::Stopped { verified, reason });
     }
     Ok(())

@@ -7,7 +7,7 @@ use strongroom_domain::{
     charter::{Enrolment, Link, WitnessAlgorithm},
     key::{CeremonyPlan, Protocol},
     proposal::Proposal,
-    protocol::{LogEntry, Order},
+    protocol::{LogEntry, SignerRequest},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -89,13 +89,13 @@ pub trait LedgerExt {
     fn fully_witnessed(&self) -> String;
 
     /// A request with a checkpoint of the first `size` entries, which these witnesses cosigned at `time`.
-    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> Order;
+    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> SignerRequest;
 
     /// A request to cosign the whole log, with a consistency proof from size `old`.
-    fn cosign(&self, old: u64) -> Order;
+    fn cosign(&self, old: u64) -> SignerRequest;
 
     /// Like [`Self::cosign`], for the first `size` entries.
-    fn cosign_prefix(&self, old: u64, size: u64) -> Order;
+    fn cosign_prefix(&self, old: u64, size: u64) -> SignerRequest;
 
     /// Proposes a new key.
     fn propose_key(
@@ -156,20 +156,20 @@ impl LedgerExt for TestLedger {
         })
     }
 
-    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> Order {
+    fn witnessed_then(&self, size: u64, witnesses: Range<usize>, time: Timestamp) -> SignerRequest {
         let entries = &self.entries[..usize::try_from(size).unwrap()];
         let note = externally_cosigned(&self.state, entries, witnesses.map(|index| (index, time)));
-        Order::Checkpoint { checkpoint: note.to_string() }
+        SignerRequest::Checkpoint { checkpoint: note.to_string() }
     }
 
-    fn cosign(&self, old: u64) -> Order {
+    fn cosign(&self, old: u64) -> SignerRequest {
         self.cosign_prefix(old, self.size())
     }
 
-    fn cosign_prefix(&self, old: u64, size: u64) -> Order {
+    fn cosign_prefix(&self, old: u64, size: u64) -> SignerRequest {
         let entries = &self.entries[..usize::try_from(size).unwrap()];
         let checkpoint = externally_cosigned(&self.state, entries, []).to_string();
-        Order::Cosign { old, proof: consistency_proof(entries, old), checkpoint }
+        SignerRequest::Cosign { old, proof: consistency_proof(entries, old), checkpoint }
     }
 
     fn propose_key(

@@ -21,7 +21,7 @@ use strongroom_domain::{
         RoundPublished,
     },
     policy::Policy,
-    protocol::Reply,
+    protocol::SignerResponse,
     statement,
     transfer::AttemptAuthorised,
     wallet::{AddressDerived, Coin, Tier},
@@ -74,9 +74,9 @@ pub(crate) fn request(ledger: &mut TestLedger, me: SignerId) -> KeyId {
 
 /// Records what the signer answered in a round of the key's ceremony, and what the other signer
 /// answers.
-pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &Reply) {
+pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &SignerResponse) {
     match reply.clone() {
-        Reply::Stepped { message, .. } => {
+        SignerResponse::Stepped { message, .. } => {
             let [other, _] = others();
             let theirs = Bytes(expression(&other).into_bytes());
             for (signer, package) in [(me, message), (signer(OTHER), theirs)] {
@@ -84,7 +84,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &
                 ledger.run(Command::PublishRound { key, published });
             }
         }
-        Reply::Confirmed { confirmed } => {
+        SignerResponse::Confirmed { confirmed } => {
             let Confirmed { public_key, public_package, .. } = confirmed.clone();
             ledger.run(Command::ConfirmKey { key, confirmed });
             ledger.run(confirm_key(LOG, key, signer(OTHER), public_key, public_package));

@@ -4,7 +4,7 @@
 
 use strongroom_domain::{
     ErrorCode,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -20,8 +20,8 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
-fn order(old: u64, ledger: &TestLedger, checkpoint: String) -> Order {
-    Order::Cosign { old, proof: consistency_proof(&ledger.entries, old), checkpoint }
+fn order(old: u64, ledger: &TestLedger, checkpoint: String) -> SignerRequest {
+    SignerRequest::Cosign { old, proof: consistency_proof(&ledger.entries, old), checkpoint }
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_signer_cosigns_the_growing_log() {
     // The server repeats its order after a lost answer, then asks with the size that the signer
     // named.
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &home.ledger.cosign(before)), Reply::WitnessConflict { size });
+    assert_eq!(ask(&signer, &home.ledger.cosign(before)), SignerResponse::WitnessConflict { size });
     cosigned(ask(&signer, &home.ledger.cosign(size)));
 }
 
@@ -66,9 +66,9 @@ fn an_older_checkpoint_is_not_cosigned_again() {
     let signer = home.reader();
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &old.cosign(0)), Reply::WitnessConflict { size });
+    assert_eq!(ask(&signer, &old.cosign(0)), SignerResponse::WitnessConflict { size });
     let older =
-        Order::Cosign { old: size, proof: Vec::new(), checkpoint: old.checkpoint().to_string() };
+        SignerRequest::Cosign { old: size, proof: Vec::new(), checkpoint: old.checkpoint().to_string() };
     refused(&ask(&signer, &older), ErrorCode::SignerCheckpoint);
 }
 
@@ -102,10 +102,10 @@ fn a_checkpoint_with_a_wrong_proof_is_not_cosigned() {
     let checkpoint = home.ledger.checkpoint().to_string();
     let mut wrong = consistency_proof(&home.ledger.entries, old);
     wrong.pop();
-    let cut = Order::Cosign { old, proof: wrong.clone(), checkpoint: checkpoint.clone() };
+    let cut = SignerRequest::Cosign { old, proof: wrong.clone(), checkpoint: checkpoint.clone() };
     refused(&ask(&signer, &cut), ErrorCode::SignerCheckpoint);
     wrong.push(strongroom_domain::Digest([1; 32]));
-    let other = Order::Cosign { old, proof: wrong, checkpoint };
+    let other = SignerRequest::Cosign { old, proof: wrong, checkpoint };
     refused(&ask(&signer, &other), ErrorCode::SignerCheckpoint);
     cosigned(ask(&signer, &home.ledger.cosign(old)));
 }
@@ -145,7 +145,7 @@ fn a_restarted_signer_remembers_what_it_cosigned() {
     let size = home.ledger.size();
     home.ledger.grow(2);
     let signer = home.reader();
-    assert_eq!(ask(&signer, &home.ledger.cosign(0)), Reply::WitnessConflict { size });
+    assert_eq!(ask(&signer, &home.ledger.cosign(0)), SignerResponse::WitnessConflict { size });
     cosigned(ask(&signer, &home.ledger.cosign(size)));
 }
 
@@ -165,7 +165,7 @@ fn a_cosignature_is_remembered_even_if_the_answer_was_lost() {
     consumptions.cosign(&mut consumptions.cosigned(), lost, head).unwrap();
     drop(consumptions);
     let signer = home.reader();
-    assert_eq!(ask(&signer, &home.ledger.cosign(0)), Reply::WitnessConflict { size });
+    assert_eq!(ask(&signer, &home.ledger.cosign(0)), SignerResponse::WitnessConflict { size });
     cosigned(ask(&signer, &home.ledger.cosign(size)));
 }
 

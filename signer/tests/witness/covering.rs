@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use strongroom_domain::{
     Bytes, ErrorCode, Timestamp,
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 
@@ -13,8 +13,8 @@ use crate::{home::*, steps::Steps as _};
 /// Checks that the log's rules allowed the order. It then fails because these tests have no token
 /// for the key.
 #[track_caller]
-fn goes_ahead(reply: &Reply) {
-    assert!(matches!(reply, Reply::Unavailable { .. }), "{reply:?}");
+fn goes_ahead(reply: &SignerResponse) {
+    assert!(matches!(reply, SignerResponse::Unavailable { .. }), "{reply:?}");
 }
 
 #[test]
@@ -24,21 +24,21 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     let founded = home.ledger.size();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
-    let order = Order::BeginCeremony { key };
+    let order = SignerRequest::BeginCeremony { key };
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
-    let covered = ask(&signer, &Order::Checkpoint { checkpoint: early.clone() });
-    assert_eq!(covered, Reply::Covered { size: founded });
+    let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
+    assert_eq!(covered, SignerResponse::Covered { size: founded });
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &Order::Checkpoint { checkpoint }), Reply::Covered { size });
+    assert_eq!(ask(&signer, &SignerRequest::Checkpoint { checkpoint }), SignerResponse::Covered { size });
     goes_ahead(&ask(&signer, &order));
     // An older checkpoint does not reduce what is covered.
-    assert_eq!(ask(&signer, &Order::Checkpoint { checkpoint: early }), Reply::Covered { size });
+    assert_eq!(ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }), SignerResponse::Covered { size });
     // A later entry needs another checkpoint.
     let later = home.ledger.request_key(home.me);
     follow(&signer, &home.ledger);
-    refused(&ask(&signer, &Order::BeginCeremony { key: later }), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key: later }), ErrorCode::SignerNotCovered);
     goes_ahead(&ask(&signer, &order));
 }
 
@@ -50,10 +50,10 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     let alone = home.ledger.request_key(home.me);
     let shared = home.ledger.request_multisig(home.me);
     let signer = home.reader();
-    ask(&signer, &Order::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
-    goes_ahead(&ask(&signer, &Order::BeginCeremony { key: alone }));
-    let order = Order::Step {
-        work: Work::Ceremony { key: shared },
+    ask(&signer, &SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
+    goes_ahead(&ask(&signer, &SignerRequest::BeginCeremony { key: alone }));
+    let order = SignerRequest::Step {
+        work: SessionPurpose::Ceremony { key: shared },
         session: Bytes::default(),
         round: 1,
         broadcasts: Vec::new(),
@@ -62,13 +62,13 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     // Another checkpoint brings the third cosignature.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
-        Reply::Cosigned { signature } => signature,
+        SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
     let checkpoint = format!("{}{own}", home.ledger.witnessed_by(1));
-    ask(&signer, &Order::Checkpoint { checkpoint });
+    ask(&signer, &SignerRequest::Checkpoint { checkpoint });
     let reply = ask(&signer, &order);
-    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
+    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
 }
 
 /// With an old checkpoint, a server could hide later entries such as a freeze. The cosignatures
@@ -78,12 +78,12 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let mut home = SignerHome::connected();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
-    let order = Order::BeginCeremony { key };
+    let order = SignerRequest::BeginCeremony { key };
     let now = Timestamp::from(SystemTime::now()).micros() / 1_000_000;
     let cover = |times: [u64; 2]| {
         let checkpoint = home.ledger.witnessed_at(&times.map(seconds));
-        let reply = ask(&signer, &Order::Checkpoint { checkpoint });
-        assert!(matches!(reply, Reply::Covered { .. }), "{reply:?}");
+        let reply = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
+        assert!(matches!(reply, SignerResponse::Covered { .. }), "{reply:?}");
     };
     // The charter accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
     // recent either.
@@ -102,10 +102,10 @@ fn a_key_is_used_with_recent_cosignatures_only() {
 fn a_restarted_signer_needs_the_checkpoint_again() {
     let mut home = SignerHome::connected();
     let key = home.ledger.request_key(home.me);
-    let order = Order::BeginCeremony { key };
+    let order = SignerRequest::BeginCeremony { key };
     let checkpoint = home.ledger.witnessed_by(2);
     let signer = home.reader();
-    let cover = Order::Checkpoint { checkpoint };
+    let cover = SignerRequest::Checkpoint { checkpoint };
     ask(&signer, &cover);
     goes_ahead(&ask(&signer, &order));
     drop(signer);
@@ -122,23 +122,23 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     let signer = home.reader();
     for witnesses in [0, 1] {
         let checkpoint = home.ledger.witnessed_by(witnesses);
-        refused(&ask(&signer, &Order::Checkpoint { checkpoint }), ErrorCode::SignerCheckpoint);
+        refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), ErrorCode::SignerCheckpoint);
     }
     // The signer's own cosignature counts as one. The same one twice counts once.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
-        Reply::Cosigned { signature } => signature,
+        SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
     let again = match ask(&signer, &home.ledger.cosign(home.ledger.size())) {
-        Reply::Cosigned { signature } => signature,
+        SignerResponse::Cosigned { signature } => signature,
         other => panic!("{other:?}"),
     };
     let bare = home.ledger.checkpoint().to_string();
-    let twice = Order::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
+    let twice = SignerRequest::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
     refused(&ask(&signer, &twice), ErrorCode::SignerCheckpoint);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
-    let enough = Order::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
-    assert_eq!(ask(&signer, &enough), Reply::Covered { size: home.ledger.size() });
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    let enough = SignerRequest::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
+    assert_eq!(ask(&signer, &enough), SignerResponse::Covered { size: home.ledger.size() });
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
     let signer = home.reader();
     home.ledger.grow(2);
     let checkpoint = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &Order::Checkpoint { checkpoint }), ErrorCode::SignerLogBehind);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), ErrorCode::SignerLogBehind);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_signer_stops_when_the_witnesses_saw_another_history() {
     other.grow(2);
     let signer = home.reader();
     let checkpoint = other.witnessed_by(2);
-    corrupt(&ask(&signer, &Order::Checkpoint { checkpoint }), "fork");
+    corrupt(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), "fork");
     corrupt(&ask(&signer, &home.ledger.cosign(0)), "fork");
     home.ledger.grow(1);
     corrupt(&push(&signer, &home.ledger), "fork");

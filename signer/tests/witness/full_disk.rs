@@ -9,7 +9,7 @@ use std::{
 };
 
 use rustls::{ClientConnection, StreamOwned};
-use strongroom_domain::{charter::TlsPublicKey, protocol::Order};
+use strongroom_domain::{charter::TlsPublicKey, protocol::SignerRequest};
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
 use strongroom_signer_testkit::LedgerExt as _;
@@ -19,7 +19,7 @@ use crate::{home::*, steps::Steps as _};
 
 /// Starts the program so that no file can grow, and sends it the orders. It must end with an error.
 /// Returns its last line.
-fn last_words(home: &SignerHome, orders: &[Order]) -> String {
+fn last_words(home: &SignerHome, orders: &[SignerRequest]) -> String {
     let data = home.directory();
     let server = TlsKey::from_seed(&[7; 32]);
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
@@ -74,7 +74,7 @@ fn a_signer_ends_if_it_cant_write_its_copy_of_the_log() {
     home.reader().close().unwrap();
     let known_entries = home.ledger.entries.len();
     home.ledger.grow(1);
-    let extend = Order::Extend {
+    let extend = SignerRequest::Extend {
         entries: home.ledger.wire_entries()[known_entries..].to_vec(),
         signed_head: None,
     };

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Digest, Head, ErrorCode, SignerId, Timestamp,
     charter::{self, CharterText, Link, Role, WitnessAlgorithm},
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -160,49 +160,49 @@ impl SignerHome {
     }
 }
 
-pub(crate) fn ask(signer: &Signer, order: &Order) -> Reply {
+pub(crate) fn ask(signer: &Signer, order: &SignerRequest) -> SignerResponse {
     let answer = signer.answer(&serde_json::to_vec(order).unwrap());
     serde_json::from_slice(&answer).unwrap()
 }
 
 pub(crate) fn head(signer: &Signer) -> Head {
-    match ask(signer, &Order::Status) {
-        Reply::Status { head, .. } => head,
+    match ask(signer, &SignerRequest::Status) {
+        SignerResponse::Status { head, .. } => head,
         other => panic!("{other:?}"),
     }
 }
 
 /// Sends the entries of `ledger` that the signer lacks.
-pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> Reply {
-    ask(signer, &Order::Extend { entries: ledger.after(head(signer).position), signed_head: None })
+pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
+    ask(signer, &SignerRequest::Extend { entries: ledger.after(head(signer).position), signed_head: None })
 }
 
 #[track_caller]
 pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
     let reply = push(signer, ledger);
-    assert!(matches!(reply, Reply::Status { head, .. } if head == ledger.state.head), "{reply:?}");
+    assert!(matches!(reply, SignerResponse::Status { head, .. } if head == ledger.state.head), "{reply:?}");
 }
 
 #[track_caller]
-pub(crate) fn cosigned(reply: Reply) -> Vec<NoteSignature> {
+pub(crate) fn cosigned(reply: SignerResponse) -> Vec<NoteSignature> {
     match reply {
-        Reply::Cosigned { signature } => NoteSignature::parse_lines(&signature).unwrap(),
+        SignerResponse::Cosigned { signature } => NoteSignature::parse_lines(&signature).unwrap(),
         other => panic!("not cosigned: {other:?}"),
     }
 }
 
 #[track_caller]
-pub(crate) fn refused(reply: &Reply, rule: ErrorCode) {
+pub(crate) fn refused(reply: &SignerResponse, rule: ErrorCode) {
     match reply {
-        Reply::Refused(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
+        SignerResponse::Refused(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
         other => panic!("not refused by {rule}: {other:?}"),
     }
 }
 
 #[track_caller]
-pub(crate) fn corrupt(reply: &Reply, word: &str) {
+pub(crate) fn corrupt(reply: &SignerResponse, word: &str) {
     match reply {
-        Reply::Corrupt { reason, .. } => assert!(reason.contains(word), "{reason}"),
+        SignerResponse::Corrupt { reason, .. } => assert!(reason.contains(word), "{reason}"),
         other => panic!("not corrupt: {other:?}"),
     }
 }

@@ -8,7 +8,7 @@ use std::fs;
 use strongroom_domain::{
     Command, Digest, Head, Position, ErrorCode, TransferId,
     charter::LogResumed,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{
@@ -46,14 +46,14 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
     let (home, mut ledger, certificate) = restored();
     ledger.grow(2);
     let signer = home.try_open().unwrap();
-    let fork = Order::Extend {
+    let fork = SignerRequest::Extend {
         entries: ledger.wire_entries()[ledger.entries.len() - 2..].to_vec(),
         signed_head: None,
     };
     refused(&ask(&signer, &fork), ErrorCode::SignerLogFork);
     assert_eq!(
         ask(&signer, &ledger.cosign(0)),
-        Reply::WitnessConflict { size: home.ledger.size() }
+        SignerResponse::WitnessConflict { size: home.ledger.size() }
     );
     // The certificate can't be applied while the signer runs.
     assert!(matches!(resumed(&home, &certificate), Err(ResumeError::Journal(_))));
@@ -82,14 +82,14 @@ fn a_log_resumes_where_its_quorum_decided() {
     cosigned(ask(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history don't count, because the log's name has changed.
     let given_up = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &Order::Checkpoint { checkpoint: given_up }), ErrorCode::SignerCheckpoint);
-    refused(&ask(&signer, &Order::BeginCeremony { key }), ErrorCode::SignerNotCovered);
-    let covered = ask(&signer, &Order::Checkpoint { checkpoint: ledger.witnessed_by(2) });
-    assert_eq!(covered, Reply::Covered { size: ledger.size() });
+    refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }), ErrorCode::SignerCheckpoint);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) });
+    assert_eq!(covered, SignerResponse::Covered { size: ledger.size() });
     drop(signer);
     let signer = home.reader_of(&ledger);
     let size = ledger.size();
-    assert_eq!(ask(&signer, &ledger.cosign(0)), Reply::WitnessConflict { size });
+    assert_eq!(ask(&signer, &ledger.cosign(0)), SignerResponse::WitnessConflict { size });
 }
 
 #[test]

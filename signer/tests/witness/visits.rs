@@ -12,7 +12,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     policy::{Delay, Demand, LimitPer, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
     signer::{Quarantined, Visited},
     wallet::Coin,
 };
@@ -54,11 +54,11 @@ fn whole(ledger: &TestLedger) -> String {
 
 fn with(ledger: &TestLedger, checkpoint: &str) -> String {
     let entries = ledger.wire_entries();
-    let checkpoint = Order::Checkpoint { checkpoint: checkpoint.to_owned() };
-    lines(&[Order::Extend { entries, signed_head: None }, checkpoint])
+    let checkpoint = SignerRequest::Checkpoint { checkpoint: checkpoint.to_owned() };
+    lines(&[SignerRequest::Extend { entries, signed_head: None }, checkpoint])
 }
 
-fn lines(orders: &[Order]) -> String {
+fn lines(orders: &[SignerRequest]) -> String {
     orders.iter().map(|order| serde_json::to_string(order).unwrap() + "\n").collect()
 }
 
@@ -111,11 +111,11 @@ fn refused_by(visited: Result<Visited, VisitError>, rule: ErrorCode) {
     }
 }
 
-fn answer(visited: &Visited, work: Work, round: u16) -> Reply {
+fn answer(visited: &Visited, work: SessionPurpose, round: u16) -> SignerResponse {
     let session = Bytes(vec![1; 16]);
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
-    let order = Order::Step { work, session, round, broadcasts, private_messages };
+    let order = SignerRequest::Step { work, session, round, broadcasts, private_messages };
     visited.answer(&order).cloned().unwrap()
 }
 
@@ -125,12 +125,12 @@ fn funded() -> (SignerHome, KeyId, (Coin, Bytes)) {
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
         let visited = visit(&home, TWO, "").0.unwrap();
-        let reply = answer(&visited, Work::Ceremony { key }, round);
+        let reply = answer(&visited, SessionPurpose::Ceremony { key }, round);
         home.ledger.run(Command::RecordVisit(visited));
         cold::record(&mut home.ledger, key, home.me, &reply);
     }
     let visited = visit(&home, TWO, "").0.unwrap();
-    let Reply::Signatures { signatures } = answer(&visited, Work::Proof { key, epoch: 1 }, 1)
+    let SignerResponse::Signatures { signatures } = answer(&visited, SessionPurpose::Proof { key, epoch: 1 }, 1)
     else {
         panic!("no proof")
     };
@@ -148,8 +148,8 @@ fn paying(valid_s: u64) -> (SignerHome, TransferId) {
 }
 
 fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
-    match visited.answer(&Order::SignAlone { transfer, attempt: 1 }) {
-        Some(Reply::Signatures { signatures }) => Some(signatures.clone()),
+    match visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
+        Some(SignerResponse::Signatures { signatures }) => Some(signatures.clone()),
         _ => None,
     }
 }
@@ -207,39 +207,39 @@ fn lost_answers_are_given_again_at_the_next_visit() {
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (home, transfer) = paying(VALID_S);
     let left = visit(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
-    assert_eq!(left.answer(&Order::SignAlone { transfer, attempt: 1 }), None);
+    assert_eq!(left.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
     let refused = visit(&home, TWO, "no nobody knows this payment\n").0.unwrap();
-    let reply = refused.answer(&Order::SignAlone { transfer, attempt: 1 });
-    let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let reply = refused.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(
         (refusal.rule, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
     // So the transfer can end without another visit.
-    let abstained = refused.answer(&Order::Abstain { transfer });
-    assert!(matches!(abstained, Some(Reply::Abstained { .. })), "{abstained:?}");
+    let abstained = refused.answer(&SignerRequest::Abstain { transfer });
+    assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
 #[test]
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
     let visited = visit(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
-    let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
-    let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
-    assert_eq!(visited.answer(&Order::Probe { key }), Some(&Reply::Usable));
+    assert_eq!(visited.answer(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
 }
 
 #[test]
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let (home, transfer) = paying(EXPIRED_S);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
-    let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
-    let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::SignerExpired);
-    let abstained = visited.answer(&Order::Abstain { transfer });
-    assert!(matches!(abstained, Some(Reply::Abstained { .. })), "{abstained:?}");
+    let abstained = visited.answer(&SignerRequest::Abstain { transfer });
+    assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
 #[test]
@@ -252,8 +252,8 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let told = changes(&Rules::of(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
-    let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
-    let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::Frozen);
 }
 
@@ -267,8 +267,8 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let shown = signer.changes().unwrap().join("\n");
         let visited = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
-        let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
-        let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         (shown, refusal.rule)
     };
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
@@ -325,8 +325,8 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
     let refused = |home: &SignerHome| {
         let visited = visit(home, TWO, SIGN).0.unwrap();
-        let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
-        let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
     };
     refused(&home);
@@ -369,16 +369,16 @@ fn a_time_lock_passes_while_nobody_visits() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
     // For all that this signer knows, the server has only just written the approval.
     let late = visit(&home, TWO, SIGN).0.unwrap();
-    let reply = late.answer(&Order::SignAlone { transfer, attempt: 1 });
-    let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let reply = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
     let (before, after) = entries.split_at(then);
     let medium = lines(&[
-        Order::Extend { entries: before.to_vec(), signed_head: None },
-        Order::Checkpoint { checkpoint: seen },
-        Order::Extend { entries: after.to_vec(), signed_head: None },
-        Order::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
+        SignerRequest::Extend { entries: before.to_vec(), signed_head: None },
+        SignerRequest::Checkpoint { checkpoint: seen },
+        SignerRequest::Extend { entries: after.to_vec(), signed_head: None },
+        SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
     ]);
     let visited = bring(&home, &medium, TWO, SIGN).0.unwrap();
     assert!(signatures(&visited, transfer).is_some());
@@ -471,8 +471,8 @@ fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
     release_by_quorum(&mut home);
     for _ in 0..2 {
         let visited = visit(&home, TWO, "").0.unwrap();
-        let reply = visited.answer(&Order::Abstain { transfer });
-        let Some(Reply::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let reply = visited.answer(&SignerRequest::Abstain { transfer });
+        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerAttemptConsumed);
         home.ledger.run(Command::RecordVisit(visited));
     }
@@ -489,8 +489,8 @@ fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
     let first = entries[..2].to_vec();
     let wrong = vec![changed];
     let damaged = lines(&[
-        Order::Extend { entries: first, signed_head: None },
-        Order::Extend { entries: wrong, signed_head: None },
+        SignerRequest::Extend { entries: first, signed_head: None },
+        SignerRequest::Extend { entries: wrong, signed_head: None },
     ]);
     let error = medium::read(&signer, damaged.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Refused { verified: 2, .. }), "{error}");
@@ -498,7 +498,7 @@ fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
     let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
-    let gap = lines(&[Order::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
+    let gap = lines(&[SignerRequest::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
     let read = medium::read(&signer, whole.as_bytes()).unwrap();
@@ -530,7 +530,7 @@ fn a_medium_with_another_history_or_with_orders_is_refused() {
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.rule, ErrorCode::SignerLogFork);
-    let order = lines(&[Order::Probe { key: KeyId(Uuid::now_v7()) }]);
+    let order = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, order.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
 }

@@ -15,7 +15,7 @@ use strongroom_domain::{
     Command, Event, Intent, Stream, Timestamp, TransferId, decide,
     deposit::DepositSeen,
     proposal::Subject,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
     transfer::{Abstention, AttemptSigned},
     wallet::OutPoint,
 };
@@ -261,9 +261,9 @@ impl Heist {
             return false;
         };
         let entries = next.before.iter().map(|(_, entry)| entry.clone()).collect();
-        let reply = self.ask(signer, &Order::Extend { entries, signed_head: None });
+        let reply = self.ask(signer, &SignerRequest::Extend { entries, signed_head: None });
         self.count_reply(kind, &reply);
-        let is_accepted = matches!(reply, Reply::Status { .. });
+        let is_accepted = matches!(reply, SignerResponse::Status { .. });
         if is_accepted {
             self.append(next, command, Some(kind));
         }

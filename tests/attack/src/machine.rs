@@ -10,7 +10,7 @@ use std::{
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
     charter::{Enrolment, Link},
-    protocol::Reply,
+    protocol::SignerResponse,
 };
 use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
 use strongroom_signer::{
@@ -106,12 +106,12 @@ impl SimulatedSigner {
     }
 
     /// Delivers an order while the signer's clock shows `now`.
-    pub(crate) fn answer(&mut self, order: &[u8], genesis: Digest, now: Timestamp) -> Reply {
+    pub(crate) fn answer(&mut self, order: &[u8], genesis: Digest, now: Timestamp) -> SignerResponse {
         CLOCK.set(now);
         let signer = self.running.get_or_insert_with(|| start(self.folder.path(), genesis));
         let reply = serde_json::from_slice(&signer.answer(order)).unwrap();
         // The thief makes it crash, or its operator starts it again.
-        if matches!(reply, Reply::Corrupt { .. }) {
+        if matches!(reply, SignerResponse::Corrupt { .. }) {
             self.kill();
         }
         reply

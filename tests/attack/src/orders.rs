@@ -10,7 +10,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     Bytes, Head, ErrorCode, Spends, Timestamp, TransferId,
     key::ActiveKey,
-    protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
+    protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose},
     statement,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
@@ -32,16 +32,16 @@ pub(crate) struct RoundPost {
     pub(crate) letters: Vec<PrivateMessage>,
 }
 
-fn outcome(reply: &Reply) -> &'static str {
+fn outcome(reply: &SignerResponse) -> &'static str {
     match reply {
-        Reply::Refused(refusal) => refusal.rule.id(),
-        Reply::Corrupt { reason, .. } => {
+        SignerResponse::Refused(refusal) => refusal.rule.id(),
+        SignerResponse::Corrupt { reason, .. } => {
             let rule =
                 reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<ErrorCode>().ok());
             rule.map_or("stops", ErrorCode::id)
         }
-        Reply::WitnessConflict { .. } => "witness conflict",
-        Reply::Unavailable { .. } => "unavailable",
+        SignerResponse::WitnessConflict { .. } => "witness conflict",
+        SignerResponse::Unavailable { .. } => "unavailable",
         _ => "accepted",
     }
 }
@@ -51,23 +51,23 @@ impl Heist {
         signer == 0 && self.stolen == StolenPart::Signer
     }
 
-    pub(crate) fn count_reply(&mut self, kind: &'static str, reply: &Reply) {
+    pub(crate) fn count_reply(&mut self, kind: &'static str, reply: &SignerResponse) {
         self.count(kind, HowFar::Signer, outcome(reply));
         self.tell(|| format!("{kind}: {}", outcome(reply)));
     }
 
-    fn ask_at(&mut self, signer: usize, order: &Order, now: Timestamp) -> Reply {
+    fn ask_at(&mut self, signer: usize, order: &SignerRequest, now: Timestamp) -> SignerResponse {
         self.machines[signer].answer(&serde_json::to_vec(order).unwrap(), self.past.genesis, now)
     }
 
-    pub(crate) fn ask(&mut self, signer: usize, order: &Order) -> Reply {
+    pub(crate) fn ask(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
         self.ask_at(signer, order, self.past.now)
     }
 
     /// Delivers an order, and notices if an honest signer uses a nonce for two messages, which reveals its share.
-    fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> Reply {
+    fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> SignerResponse {
         let reply = self.machines[signer].answer(body, self.past.genesis, self.past.now);
-        if let Reply::Stepped { message, .. } = &reply
+        if let SignerResponse::Stepped { message, .. } = &reply
             && order["work"].get("attempt").is_some()
         {
             let session =
@@ -87,7 +87,7 @@ impl Heist {
     }
 
     /// Sends an order of honest life. The thief keeps a copy, and may send a changed one before or after it.
-    pub(crate) fn send(&mut self, signer: usize, order: &Order) -> Reply {
+    pub(crate) fn send(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
         let body = serde_json::to_vec(order).unwrap();
         if body.len() > MAX_KEPT_BYTES {
             return self.ask(signer, order);
@@ -95,7 +95,7 @@ impl Heist {
         let value: Arc<Value> = Arc::new(serde_json::from_slice(&body).unwrap());
         self.past.seen.gather("", &value);
         // Most orders are about checkpoints, and they must not crowd out the others.
-        if !matches!(order, Order::Cosign { .. }) || self.one_in(6) {
+        if !matches!(order, SignerRequest::Cosign { .. }) || self.one_in(6) {
             self.past.orders.push(Arc::clone(&value));
         }
         if self.cheats() && self.one_in(2) {
@@ -111,7 +111,7 @@ impl Heist {
         reply
     }
 
-    fn send_changed(&mut self, signer: usize, order: &Value) -> Reply {
+    fn send_changed(&mut self, signer: usize, order: &Value) -> SignerResponse {
         let mut changed = order.clone();
         let fields = self.past.seen.mutate(&mut changed, &mut self.random);
         let kind = match order["order"].as_str() {
@@ -143,8 +143,8 @@ impl Heist {
     }
 
     pub(crate) fn head_of(&mut self, signer: usize) -> Head {
-        match self.ask(signer, &Order::Status) {
-            Reply::Status { head, .. } => head,
+        match self.ask(signer, &SignerRequest::Status) {
+            SignerResponse::Status { head, .. } => head,
             other => panic!("a signer has no status: {other:?}"),
         }
     }
@@ -175,15 +175,15 @@ impl Heist {
         if self.is_stolen(signer) {
             // The thief sets its clock, so that no entry is late.
             return dated.into_iter().all(|(entry, date)| {
-                let order = Order::Extend { entries: vec![entry], signed_head: None };
-                matches!(self.ask_at(signer, &order, date), Reply::Status { .. })
+                let order = SignerRequest::Extend { entries: vec![entry], signed_head: None };
+                matches!(self.ask_at(signer, &order, date), SignerResponse::Status { .. })
             });
         }
         let entries = dated.into_iter().map(|(entry, _)| entry).collect();
-        let order = Order::Extend { entries, signed_head: None };
+        let order = SignerRequest::Extend { entries, signed_head: None };
         let reply =
             if self.cheats() { self.send(signer, &order) } else { self.ask(signer, &order) };
-        matches!(reply, Reply::Status { .. })
+        matches!(reply, SignerResponse::Status { .. })
     }
 
     /// Has the current log cosigned by its audience. Returns the number of cosignatures.
@@ -225,7 +225,7 @@ impl Heist {
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {
         for _ in 0..2 {
             let old = self.machines[signer].cosigned;
-            let order = Order::Cosign {
+            let order = SignerRequest::Cosign {
                 old,
                 proof: self.log().consistency(old),
                 checkpoint: checkpoint.to_owned(),
@@ -236,8 +236,8 @@ impl Heist {
                 self.send(signer, &order)
             };
             match reply {
-                Reply::WitnessConflict { size } => self.machines[signer].cosigned = size,
-                Reply::Cosigned { signature } => {
+                SignerResponse::WitnessConflict { size } => self.machines[signer].cosigned = size,
+                SignerResponse::Cosigned { signature } => {
                     self.machines[signer].cosigned = self.log().tree.size();
                     self.machines[signer].has_read = false;
                     return NoteSignature::parse_lines(&signature).ok()?.pop();
@@ -266,7 +266,7 @@ impl Heist {
             self.past.checkpoints.iter().rev().filter(|(end, _)| log.contains(end.state.head));
         let notes: Vec<_> = fitting.take(wanted).map(|(_, note)| note.clone()).collect();
         for checkpoint in notes.into_iter().rev() {
-            self.send(signer, &Order::Checkpoint { checkpoint });
+            self.send(signer, &SignerRequest::Checkpoint { checkpoint });
         }
     }
 
@@ -274,15 +274,15 @@ impl Heist {
     pub(crate) fn round_order(
         &self,
         signer: usize,
-        work: Work,
+        work: SessionPurpose,
         session: &Bytes,
         round: u16,
         post: &RoundPost,
-    ) -> Order {
+    ) -> SignerRequest {
         let letters =
             post.letters.iter().filter(|letter| letter.receiver == self.cast.signers[signer]);
         let broadcasts = post.broadcasts.clone();
-        Order::Step {
+        SignerRequest::Step {
             work,
             session: session.clone(),
             round,
@@ -294,7 +294,7 @@ impl Heist {
     /// Runs a signing session. Returns the broadcasts of each round, or the signer that refused.
     pub(crate) fn session(
         &mut self,
-        work: Work,
+        work: SessionPurpose,
         key: &ActiveKey,
         signers: &[usize],
     ) -> Result<Vec<ByParticipant<Vec<u8>>>, usize> {
@@ -318,7 +318,7 @@ impl Heist {
                 {
                     self.count_reply("order to sign after a lie", &reply);
                 }
-                let Reply::Stepped { message, private_messages } = reply else {
+                let SignerResponse::Stepped { message, private_messages } = reply else {
                     self.tell(|| format!("signer {signer} doesn't sign: {reply:?}"));
                     return Err(signer);
                 };
@@ -339,8 +339,8 @@ impl Heist {
     }
 
     /// Does something else between the first two rounds of a session.
-    fn interrupt(&mut self, work: Work) {
-        let Work::Attempt { transfer, .. } = work else { return };
+    fn interrupt(&mut self, work: SessionPurpose) {
+        let SessionPurpose::Attempt { transfer, .. } = work else { return };
         match self.random.gen_range(0..3) {
             0 => self.wait(700),
             1 => drop(self.repeat_order()),
@@ -364,7 +364,7 @@ impl Heist {
         for signer in &signers {
             self.cover(*signer);
         }
-        let work = Work::Attempt { transfer, attempt: attempts.current.attempt };
+        let work = SessionPurpose::Attempt { transfer, attempt: attempts.current.attempt };
         let mut rounds = self.session(work, context.key, &signers);
         if rounds.as_ref().is_err_and(|signer| self.is_stolen(*signer)) {
             self.restore(0, 0);
@@ -439,9 +439,9 @@ impl Heist {
                 )))
             } else {
                 self.cover(signer);
-                let reply = self.send(signer, &Order::Abstain { transfer });
+                let reply = self.send(signer, &SignerRequest::Abstain { transfer });
                 self.count_reply("order to abstain", &reply);
-                let Reply::Abstained { signature } = reply else { continue };
+                let SignerResponse::Abstained { signature } = reply else { continue };
                 signature
             };
             let abstention = (transfer, Abstention { signer: id, signature });

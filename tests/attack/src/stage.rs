@@ -19,7 +19,7 @@ use strongroom_domain::{
         Requirement, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
     },
     proposal::Subject,
-    protocol::{Reply, Work},
+    protocol::{SignerResponse, SessionPurpose},
     statement,
     wallet::{AddressDerived, Tier},
 };
@@ -488,13 +488,13 @@ impl Heist {
             self.witness();
             (0..3).for_each(|signer| self.cover(signer));
             let order = |signer| {
-                self.round_order(signer, Work::Ceremony { key }, &Bytes::default(), round, &post)
+                self.round_order(signer, SessionPurpose::Ceremony { key }, &Bytes::default(), round, &post)
             };
             let orders = [0, 1, 2].map(order);
             post = RoundPost::default();
             for (index, order) in orders.iter().enumerate() {
                 match self.ask(index, order) {
-                    Reply::Stepped { message: package, private_messages } => {
+                    SignerResponse::Stepped { message: package, private_messages } => {
                         post.letters.extend(private_messages);
                         let published = RoundPublished {
                             signer: self.cast.signers[index],
@@ -506,7 +506,7 @@ impl Heist {
                             self.submit(Command::PublishRound { key, published });
                         }
                     }
-                    Reply::Confirmed { confirmed } => {
+                    SignerResponse::Confirmed { confirmed } => {
                         self.submit(Command::ConfirmKey { key, confirmed });
                     }
                     other => panic!("a ceremony failed: {other:?}"),
@@ -518,7 +518,7 @@ impl Heist {
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
         let text = statement::spend_proof(self.cast.log, key, 1, &active.public_key);
-        let rounds = self.session(Work::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
+        let rounds = self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
         let signatures =
             combine(PublicKey::from(active), &[spend_proof::payload(protocol, 1, &text)], &rounds)
                 .unwrap();

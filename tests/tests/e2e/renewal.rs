@@ -6,7 +6,7 @@ use serde_json::Value;
 use strongroom_commands::{checkpoints::CheckpointSigner as _, signers::HeadSigner as _};
 use strongroom_domain::{
     Bytes, Network, ErrorCode,
-    protocol::{Order, Reply, SignedHead},
+    protocol::{SignerRequest, SignerResponse, SignedHead},
     statement,
 };
 use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
@@ -82,14 +82,14 @@ fn export_reserves_again(strongroom: &Deployment) {
 }
 
 /// Signs the newest checkpoint's tree with the stolen keys, and asks a signer to cosign that.
-fn cosign_as_thief(strongroom: &Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) -> Reply {
+fn cosign_as_thief(strongroom: &Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) -> SignerResponse {
     let saved = fs::read_to_string(strongroom.server.data.join("checkpoint")).unwrap();
     let note: Note = saved.parse().unwrap();
     let newest: Checkpoint = note.text().parse().unwrap();
     let checkpoint = keys.sign(&policy.logs()[0], newest.head()).unwrap();
     let (tls_key, _) = server_keys(strongroom);
     let mut link = Link::open(&strongroom.signers[0], Some(&tls_key));
-    link.ask(&Order::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
+    link.ask(&SignerRequest::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
 }
 
 /// Lets a signer claim the last possible name with the stolen key, for the entry after the backup. That key was still in
@@ -135,13 +135,13 @@ fn the_log_goes_on_with_new_keys() {
     assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
 
     // Signers refuse the old keys for TLS and for the log.
-    let status = serde_json::to_vec(&Order::Status).unwrap();
+    let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
     for signer in &strongroom.signers {
         assert!(Link::open(signer, Some(&stolen_tls_key)).exchange(&status).is_err());
     }
     let reply = cosign_as_thief(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(
-        matches!(&reply, Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
+        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
         "{reply:?}"
     );
 

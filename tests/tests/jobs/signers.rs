@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
 use strongroom_domain::charter::{Enrolment, Link, TlsPublicKey};
-use strongroom_domain::protocol::{Order, Reply, Work};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse, SessionPurpose};
 use strongroom_domain::{Bytes, Digest, Refusal, ErrorCode, SignerId};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Sealer;
@@ -140,30 +140,30 @@ async fn converse(
 
 async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8>, NoAnswer> {
     let Frame { id, body } = frame;
-    let order: Order = serde_json::from_slice(&body).unwrap();
+    let order: SignerRequest = serde_json::from_slice(&body).unwrap();
     let answering = async { signer.answer(&body) };
     let answer = match order {
         // No job asks for these. The connection keeps its signer up to date with them.
-        Order::Status | Order::Extend { .. } | Order::Read { .. } | Order::Checkpoint { .. } => {
+        SignerRequest::Status | SignerRequest::Extend { .. } | SignerRequest::Read { .. } | SignerRequest::Checkpoint { .. } => {
             answering.await
         }
-        Order::Step { work: Work::Reserves { .. }, .. } if faults.refuses_reserves() => {
+        SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. } if faults.refuses_reserves() => {
             let refusal = Refusal::new(ErrorCode::SignerKey, REFUSAL);
-            serde_json::to_vec(&Reply::Refused(refusal)).unwrap()
+            serde_json::to_vec(&SignerResponse::Refused(refusal)).unwrap()
         }
-        Order::Step { work: Work::Attempt { .. }, round: 2, .. } if faults.spoils_part() => {
-            let mut reply: Reply = serde_json::from_slice(&answering.await).unwrap();
-            let Reply::Stepped { message, .. } = &mut reply else { panic!("{reply:?}") };
+        SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. } if faults.spoils_part() => {
+            let mut reply: SignerResponse = serde_json::from_slice(&answering.await).unwrap();
+            let SignerResponse::Stepped { message, .. } = &mut reply else { panic!("{reply:?}") };
             // A flipped bit could cancel out with that of another signer.
             *message.0.last_chunk_mut().unwrap() = [7; 16];
             serde_json::to_vec(&reply).unwrap()
         }
-        Order::BeginCeremony { .. }
-        | Order::Abstain { .. }
-        | Order::SignAlone { .. }
-        | Order::Probe { .. }
-        | Order::Step { .. }
-        | Order::Cosign { .. } => faults.call(answering).await?,
+        SignerRequest::BeginCeremony { .. }
+        | SignerRequest::Abstain { .. }
+        | SignerRequest::SignAlone { .. }
+        | SignerRequest::Probe { .. }
+        | SignerRequest::Step { .. }
+        | SignerRequest::Cosign { .. } => faults.call(answering).await?,
     };
     Ok(encode(id, &answer).unwrap())
 }

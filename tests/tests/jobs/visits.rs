@@ -13,7 +13,7 @@ use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::charter::{Enrolment, Link, Role};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{LogEntry, Order};
+use strongroom_domain::protocol::{LogEntry, SignerRequest};
 use strongroom_domain::signer::Visited;
 use strongroom_domain::transfer::ReturnPurpose;
 use strongroom_domain::wallet::Tier;
@@ -102,8 +102,8 @@ impl AirGappedSite {
             .iter()
             .map(|record| LogEntry { entry: text(&record.bytes), payload: text(&record.payload) });
         let orders = [
-            Order::Extend { entries: entries.collect(), signed_head: None },
-            Order::Checkpoint { checkpoint: self.cluster.checkpoint() },
+            SignerRequest::Extend { entries: entries.collect(), signed_head: None },
+            SignerRequest::Checkpoint { checkpoint: self.cluster.checkpoint() },
         ];
         orders.map(|order| serde_json::to_string(&order).unwrap() + "\n").concat()
     }

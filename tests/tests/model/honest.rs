@@ -14,7 +14,7 @@ use strongroom_commands::signers::Turns;
 use strongroom_commands::transfer::{
     FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure,
 };
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::Transfer;
 use strongroom_domain::{Refusal, ErrorCode, SignerId};
 use strongroom_domain_testkit::repetitions::part_or_all;
@@ -271,7 +271,7 @@ impl Honest {
             .grounds
             .iter()
             .find(|ground| ground.transfer == ONLY_TRANSFER && ground.until.is_none());
-        let refused = |refusal| signer_failure(cast::signer(signer), Reply::Refused(refusal));
+        let refused = |refusal| signer_failure(cast::signer(signer), SignerResponse::Refused(refusal));
         let allows = |ground: &&Ground| ground.allows(moment.tick, holder.is_in_time(ground));
         let Some(ground) = ground.filter(allows) else {
             let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_commands::deadlines::Deadlines;
-use strongroom_commands::signers::OrderError;
+use strongroom_commands::signers::SignerCallError;
 use strongroom_commands::transfer::{Settings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
 use strongroom_commands::{Bus, ChainNodes};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus, unreachable_signers};
-use strongroom_domain::protocol::Order;
+use strongroom_domain::protocol::SignerRequest;
 use strongroom_domain::{Network, SignerId, TransferId};
 use strongroom_domain_testkit::names::clock;
 
@@ -83,6 +83,6 @@ async fn a_waiting_transfer_expires_with_its_approval() {
 async fn a_signer_without_an_address_is_not_asked() {
     let bus = initialized_bus().await;
     let signer = SignerId(uuid::Uuid::now_v7());
-    let told = unreachable_signers(&bus).0.order(signer, &Order::Status, 0).await;
-    assert_eq!(told, Err(OrderError::Unknown { signer }));
+    let told = unreachable_signers(&bus).0.order(signer, &SignerRequest::Status, 0).await;
+    assert_eq!(told, Err(SignerCallError::Unknown { signer }));
 }

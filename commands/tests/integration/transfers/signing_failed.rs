@@ -8,7 +8,7 @@ use strongroom_commands::transfer::{
     FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure,
 };
 use strongroom_domain::key::Confirmed;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::{Bytes, Digest, Head, Refusal, ErrorCode, SignerId, Timestamp};
 use uuid::Uuid;
 
@@ -21,7 +21,7 @@ const HOLDERS: [SignerId; 3] = [A, B, C];
 fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
     for rule in ErrorCode::ALL {
         let refusal = Refusal::new(*rule, "reason");
-        let failure = signer_failure(A, Reply::Refused(refusal.clone()));
+        let failure = signer_failure(A, SignerResponse::Refused(refusal.clone()));
         let temporary = [
             ErrorCode::SignerLogBehind,
             ErrorCode::SignerNotCovered,
@@ -56,14 +56,14 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
 #[test]
 fn only_a_named_culprit_counts_as_proof_of_cheating() {
     let reason = || "reason".to_owned();
-    let unavailable = Reply::Unavailable { reason: reason() };
+    let unavailable = SignerResponse::Unavailable { reason: reason() };
     assert_eq!(signer_failure(A, unavailable), SignerFailure::Unavailable(reason()));
-    let damaged = Reply::Corrupt { reason: reason(), culprit: None };
+    let damaged = SignerResponse::Corrupt { reason: reason(), culprit: None };
     assert!(
         matches!(signer_failure(A, damaged), SignerFailure::Unavailable(_)),
         "a damaged disk proves nothing"
     );
-    let corrupt = Reply::Corrupt { reason: reason(), culprit: Some(B) };
+    let corrupt = SignerResponse::Corrupt { reason: reason(), culprit: Some(B) };
     let cheated = SignerFailure::Cheated { reason: reason(), culprit: Some(B) };
     assert_eq!(signer_failure(A, corrupt), cheated);
     let signer = A;
@@ -71,7 +71,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
     let public_package = Bytes::default();
     let confirmed = Confirmed { signer, public_key, public_package, signature: Bytes::default() };
     for reply in [
-        Reply::Status {
+        SignerResponse::Status {
             signer: A,
             genesis: Some(Digest::default()),
             head: Head::default(),
@@ -82,9 +82,9 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             free_bytes: None,
             report: None,
         },
-        Reply::Confirmed { confirmed },
-        Reply::Stepped { message: Bytes::default(), private_messages: Vec::new() },
-        Reply::Signatures { signatures: Vec::new() },
+        SignerResponse::Confirmed { confirmed },
+        SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },
+        SignerResponse::Signatures { signatures: Vec::new() },
     ] {
         let failure = signer_failure(A, reply);
         assert!(matches!(failure, SignerFailure::Unavailable(_)), "{failure:?}");

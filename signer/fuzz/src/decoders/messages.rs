@@ -3,7 +3,7 @@
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::{
     charter::LogResumed,
-    protocol::{Order, Reply},
+    protocol::{SignerRequest, SignerResponse},
 };
 
 /// Returns whether the bytes decode. Panics if encoding and decoding the value again changes it.
@@ -23,11 +23,11 @@ fn round_trips<T: Serialize + DeserializeOwned + PartialEq>(bytes: &[u8]) -> boo
 }
 
 pub(super) fn order(bytes: &[u8]) -> bool {
-    round_trips::<Order>(bytes)
+    round_trips::<SignerRequest>(bytes)
 }
 
 pub(super) fn reply(bytes: &[u8]) -> bool {
-    round_trips::<Reply>(bytes)
+    round_trips::<SignerResponse>(bytes)
 }
 
 /// A quorum's certificate that the log continues from an earlier entry.

@@ -2,7 +2,7 @@
 
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, BatchPayout, ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::wallet::Coin;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
@@ -86,7 +86,7 @@ fn a_batch_pays_exactly_its_members() {
     answers("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
-    let reply = cluster.reader(signer).ask(&Order::Abstain { transfer: batch });
+    let reply = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });
     answers("batch-abstention-after-a-hidden-signature", &reply);
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
@@ -106,8 +106,8 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let transfer = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
     let abstain =
-        |signer| match cluster.reader(cluster.index(signer)).ask(&Order::Abstain { transfer }) {
-            Reply::Abstained { signature } => Abstention { signer, signature },
+        |signer| match cluster.reader(cluster.index(signer)).ask(&SignerRequest::Abstain { transfer }) {
+            SignerResponse::Abstained { signature } => Abstention { signer, signature },
             other => panic!("{other:?}"),
         };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();

@@ -6,7 +6,7 @@ use strongroom_domain::call::Call;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::policy::{Allowlist, Delay, Destination, Policy, Upkeep};
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::MoveRequested;
 use strongroom_domain::{
     AccountId, Amount, Asset, Command, FreezeId, Intent, Network, Spends, Timestamp, Token,
@@ -63,7 +63,7 @@ fn freeze_vault(ledger: &mut TestLedger) {
 fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
     let witnesses = 0..ledger.witness_count();
     let order = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
-    assert!(matches!(cluster.reader(HSM).ask(&order), Reply::Covered { .. }));
+    assert!(matches!(cluster.reader(HSM).ask(&order), SignerResponse::Covered { .. }));
 }
 
 /// Requests the grant of a call, and the next time its revocation.

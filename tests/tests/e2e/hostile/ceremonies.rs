@@ -6,7 +6,7 @@
 //! carries. `catalogue/rounds.rs` has the answers that signers must give.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{Reply, Work};
+use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
 use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
@@ -26,8 +26,8 @@ fn round(
     key: KeyId,
     round: u16,
     messages: ProtocolMessages,
-) -> Reply {
-    step(&mut cluster.reader(signer), Work::Ceremony { key }, &Bytes::default(), round, messages)
+) -> SignerResponse {
+    step(&mut cluster.reader(signer), SessionPurpose::Ceremony { key }, &Bytes::default(), round, messages)
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-round-one", &reply);
         cluster.pays(&wallet);
-        assert!(matches!(cluster.starts(0, early), Reply::Stepped { .. }));
+        assert!(matches!(cluster.starts(0, early), SignerResponse::Stepped { .. }));
         let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-all-published", &reply);
         cluster.pays(&wallet);
@@ -117,11 +117,11 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let forged = cluster.request_key(protocol, &HOLDERS, true);
         let spare = cluster.request_key(protocol, &HOLDERS, true);
         let none = Bytes::default();
-        let work = Work::Ceremony { key: forged };
+        let work = SessionPurpose::Ceremony { key: forged };
         let (mut messages, _) =
             cluster.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
-        let Reply::Stepped { message: other, .. } = cluster.starts(0, spare) else { panic!() };
+        let SignerResponse::Stepped { message: other, .. } = cluster.starts(0, spare) else { panic!() };
         messages.broadcasts[0].message = other;
         cluster.publish(forged, 1, &messages);
         let reply = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
@@ -136,7 +136,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
             answers("key-round-three-without-cheated-ones-letter", &reply);
         } else {
             assert!(
-                matches!(reply, Reply::Refused(_)),
+                matches!(reply, SignerResponse::Refused(_)),
                 "the log lacks its second round: {reply:?}"
             );
         }

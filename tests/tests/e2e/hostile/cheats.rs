@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes, Network,
     key::Protocol,
-    protocol::{PrivateMessage, Reply, Work},
+    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
 };
 use strongroom_domain_testkit::names::clock;
 use strongroom_sandbox::custodian::quick_key;
@@ -34,11 +34,11 @@ fn identity(cluster: &Cluster, signer: usize) -> Identity {
 /// Changes one byte inside an encrypted message and encrypts it again with the sender's key.
 fn cheated(
     cluster: &Cluster,
-    work: Work,
+    work: SessionPurpose,
     session: &Bytes,
     private_message: &PrivateMessage,
 ) -> PrivateMessage {
-    let Work::Attempt { transfer, attempt } = work else { panic!("{work:?}") };
+    let SessionPurpose::Attempt { transfer, attempt } = work else { panic!("{work:?}") };
     // The session's id, as signers compute it. The 4 stands for an attempt.
     let mut name = Sha256::new_with_prefix(b"strongroom/work-session/v1\0");
     name.update([4]);
@@ -75,7 +75,7 @@ fn a_cheating_holder_gets_no_second_session() {
     let protocol = Protocol::Dkls23Secp256k1;
     let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let work = Work::Attempt { transfer, attempt: 1 };
+    let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let session = Bytes(vec![1; 16]);
     let (messages, others) =
         cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
@@ -84,7 +84,7 @@ fn a_cheating_holder_gets_no_second_session() {
     bent.private_messages[0] = cheated(&cluster, work, &session, &bent.private_messages[0]);
     let caught = step(&mut cluster.reader(HONEST), work, &session, 2, bent);
     answers("ecdsa-holder-cheats", &caught);
-    let Reply::Corrupt { culprit, .. } = caught else { unreachable!() };
+    let SignerResponse::Corrupt { culprit, .. } = caught else { unreachable!() };
     assert_eq!(culprit, Some(cluster.id(CHEAT)));
     cluster.goes_on();
     // The log never says that the key is quarantined.
@@ -108,7 +108,7 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
     let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
     let orders = transfers.map(|transfer| {
-        let work = Work::Attempt { transfer, attempt: 1 };
+        let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let (messages, others) =
             cluster.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
         assert!(others.is_empty(), "{others:?}");
@@ -122,6 +122,6 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
         });
         threads.map(|thread| thread.join().unwrap())
     });
-    let failed_checks = replies.iter().filter(|reply| matches!(reply, Reply::Corrupt { .. }));
+    let failed_checks = replies.iter().filter(|reply| matches!(reply, SignerResponse::Corrupt { .. }));
     assert_eq!(failed_checks.count(), 1, "{replies:?}");
 }

@@ -7,7 +7,7 @@ use strongroom_domain::{
     Command, FundsModel, KeyId, Network, SignerId, Timestamp, TransferId,
     charter::Enrolment,
     key::{Custody, Protocol},
-    protocol::{LogEntry, Reply},
+    protocol::{LogEntry, SignerResponse},
     signer::ProgramReport,
     transfer::AttemptSigned,
 };
@@ -156,7 +156,7 @@ impl Cluster {
                 }
                 let key = self.request_key(protocol, holders, true);
                 match self.reader(holders[0]).begin(key) {
-                    Reply::Confirmed { confirmed } => {
+                    SignerResponse::Confirmed { confirmed } => {
                         self.ledger.run(Command::ConfirmKey { key, confirmed });
                     }
                     other => panic!("{other:?}"),
@@ -243,7 +243,7 @@ impl Cluster {
             self.signs(wallet, transfer)
         } else {
             match self.reader(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {
-                Reply::Signatures { signatures } => {
+                SignerResponse::Signatures { signatures } => {
                     signatures.iter().map(|bytes| bytes.array().unwrap()).collect()
                 }
                 other => panic!("{other:?}"),

@@ -11,7 +11,7 @@ use bitcoin::sighash::{EcdsaSighashType, TapSighashType};
 use strongroom_chains::bitcoin::multisig::build;
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{Reply, Work};
+use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
 use strongroom_domain::wallet::Coin;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
 use strongroom_domain_testkit::names::clock;
@@ -235,7 +235,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     answers("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
     cluster.pays_together(&mut shared);
     let session = Bytes(vec![3; 16]);
-    let work = Work::Attempt { transfer, attempt: 1 };
+    let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let reply = step(&mut cluster.reader(0), work, &session, 1, ProtocolMessages::default());
     answers("cosigners-session-of-shares", &reply);
     cluster.pays_together(&mut shared);
@@ -243,7 +243,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     cluster.pays_together(&mut shared);
 
     let first = cluster.reader(0).sign_alone(transfer, 1);
-    assert!(matches!(first, Reply::Signatures { .. }), "{first:?}");
+    assert!(matches!(first, SignerResponse::Signatures { .. }), "{first:?}");
     let again = cluster.reader(0).sign_alone(transfer, 1);
     nothing_more("cosigners-part-asked-for-twice", again == first);
     cluster.restart(0);

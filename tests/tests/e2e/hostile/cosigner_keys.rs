@@ -5,7 +5,7 @@
 use strongroom_domain::key::{
     CeremonyPlan, ChangeRequested, CosignerProven, KeyChange, KeyEvent, Protocol,
 };
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::statement::Answer;
 use strongroom_domain::wallet::{Created, Tier, WalletEvent};
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, Stream, WalletId};
@@ -91,7 +91,7 @@ fn descriptors_are_read_by(first: usize) {
     cluster.pays_together(&mut shared);
     // The other signer doesn't notice the false version, but without the first signer's
     // confirmation there is no key.
-    let Reply::Confirmed { confirmed } = cluster.descriptor_round(1, key, 2) else { panic!() };
+    let SignerResponse::Confirmed { confirmed } = cluster.descriptor_round(1, key, 2) else { panic!() };
     stops(
         &mut cluster,
         &mut shared,

@@ -15,7 +15,7 @@ use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_chains::{key_address, spend_proof};
 use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
-use strongroom_domain::protocol::{Reply, Work};
+use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
 use strongroom_domain::transfer::AttemptAuthorised;
 use strongroom_domain::wallet::{AddressDerived, Coin, OutPoint, Tier};
 use strongroom_domain::{
@@ -80,14 +80,14 @@ pub(super) fn request(
 impl Cluster {
     /// One signer's part in the ceremony. In round 1 it publishes its key, and in round 2 it confirms the
     /// descriptor with all keys.
-    pub(super) fn descriptor_round(&self, signer: usize, key: KeyId, round: u16) -> Reply {
+    pub(super) fn descriptor_round(&self, signer: usize, key: KeyId, round: u16) -> SignerResponse {
         let none = ProtocolMessages::default();
-        step(&mut self.reader(signer), Work::Ceremony { key }, &Bytes::default(), round, none)
+        step(&mut self.reader(signer), SessionPurpose::Ceremony { key }, &Bytes::default(), round, none)
     }
 
     /// The keys that both signers publish in round 1.
     pub(super) fn expressions(&self, key: KeyId) -> ProtocolMessages {
-        let work = Work::Ceremony { key };
+        let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
         self.round(&self.cosigners, work, &none, 1, &ProtocolMessages::default()).0
     }
@@ -100,7 +100,7 @@ impl Cluster {
         let messages = self.expressions(key);
         self.publish(key, 1, &messages);
         for signer in self.cosigners {
-            let Reply::Confirmed { confirmed } = self.descriptor_round(signer, key, 2) else {
+            let SignerResponse::Confirmed { confirmed } = self.descriptor_round(signer, key, 2) else {
                 panic!("no word for the descriptor");
             };
             self.ledger.run(Command::ConfirmKey { key, confirmed });
@@ -125,7 +125,7 @@ impl Cluster {
         let own = sign(secret, [2, 1], places.descriptor.shape(), digest);
         let mut parts = vec![(places.cosigners[&cosigner.name], Bytes(own.to_vec()))];
         for signer in self.cosigners {
-            let work = Work::Proof { key, epoch: 1 };
+            let work = SessionPurpose::Proof { key, epoch: 1 };
             let reply = step(
                 &mut self.reader(signer),
                 work,
@@ -133,7 +133,7 @@ impl Cluster {
                 1,
                 ProtocolMessages::default(),
             );
-            let Reply::Signatures { signatures } = reply else { panic!("{reply:?}") };
+            let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
             parts.push((places.signers[&self.id(signer)], signatures[0].clone()));
         }
         parts.sort();
@@ -200,7 +200,7 @@ impl Cluster {
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
             let reply = self.reader(signer).sign_alone(transfer, attempt);
-            let Reply::Signatures { signatures } = reply else { panic!("{reply:?}") };
+            let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
             Partial { place: places.signers[&self.id(signer)], signatures }

@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 use strongroom_domain::key::{
     BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled, RoundPublished,
 };
-use strongroom_domain::protocol::{Order, PrivateMessage, Reply, Work};
+use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SessionPurpose};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, MAKER, clock};
 use strongroom_sandbox::deployment::Programs;
@@ -157,7 +157,7 @@ pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
 /// Runs all rounds of a key change, like the server.
 pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
     let key = wallet.key;
-    let work = Work::Change { key, epoch };
+    let work = SessionPurpose::Change { key, epoch };
     let mut private_messages: Vec<PrivateMessage> = Vec::new();
     for round in 1..=4 {
         let mut next = Vec::new();
@@ -172,9 +172,9 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
                 .collect();
             let session = Bytes::default();
             let broadcasts = Vec::new();
-            let order = Order::Step { work, session, round, broadcasts, private_messages: mine };
+            let order = SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
             match cluster.reader(signer).ask(&order) {
-                Reply::Stepped { message, private_messages } => {
+                SignerResponse::Stepped { message, private_messages } => {
                     next.extend(private_messages);
                     if !message.as_slice().is_empty() {
                         published.push(RoundPublished {
@@ -185,7 +185,7 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
                         });
                     }
                 }
-                Reply::EpochConfirmed { confirmed: confirmation } => {
+                SignerResponse::EpochConfirmed { confirmed: confirmation } => {
                     confirmed.push(confirmation);
                 }
                 other => panic!("round {round}, signer {signer}: {other:?}"),
@@ -301,11 +301,11 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     cluster.signers[0].start();
     let epoch = ask_restore(&mut cluster, key);
     let session = Bytes::default();
-    let work = Work::Change { key, epoch };
+    let work = SessionPurpose::Change { key, epoch };
     let order =
-        Order::Step { work, session, round: 1, broadcasts: vec![], private_messages: vec![] };
+        SignerRequest::Step { work, session, round: 1, broadcasts: vec![], private_messages: vec![] };
     let early = cluster.reader(0).ask(&order);
-    assert!(matches!(early, Reply::Unavailable { .. }), "{early:?}");
+    assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
     cluster.settle(&HOLDERS);
     cluster.signers[0].stop();
     refused(&desk(&cluster, 0, &restore, &foreign), "piece 2 doesn't belong to this backup");

@@ -3,7 +3,7 @@
 //! only the server that carries it vouches for it.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::{Bytes, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
@@ -25,7 +25,7 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     answers("ed25519-ceremony-begun-as-another-protocols", &reply);
     cluster.goes_on();
     let key = unproven(&mut cluster, Protocol::FrostEd25519);
-    let work = Work::Proof { key, epoch: 1 };
+    let work = SessionPurpose::Proof { key, epoch: 1 };
     let both = cluster.named(&SIGNERS);
     for (name, session, messages) in [
         ("ed25519-proof-without-session", Bytes::default(), both.clone()),
@@ -86,7 +86,7 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     let reply = step(&mut cluster.reader(0), work, &session(3), 3, altered);
     answers("ed25519-proof-share-altered", &reply);
     cluster.goes_on();
-    let payment = Work::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
+    let payment = SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
     let reply = step(&mut cluster.reader(0), payment, &session(4), 1, both);
     answers("ed25519-payment", &reply);
     cluster.goes_on();
@@ -96,6 +96,6 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     let session = session(6);
     let none = Vec::new();
     let order =
-        Order::Step { work, session, round: 1, broadcasts: none, private_messages: Vec::new() };
-    assert!(matches!(cluster.reader(0).ask(&order), Reply::Refused(_)));
+        SignerRequest::Step { work, session, round: 1, broadcasts: none, private_messages: Vec::new() };
+    assert!(matches!(cluster.reader(0).ask(&order), SignerResponse::Refused(_)));
 }

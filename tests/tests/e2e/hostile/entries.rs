@@ -5,7 +5,7 @@
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
-use strongroom_domain::protocol::{LogEntry, Reply};
+use strongroom_domain::protocol::{LogEntry, SignerResponse};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
@@ -292,9 +292,9 @@ pub(super) fn tell_in(
                 // The signer refuses everything until a restart.
                 let honest = wallet.honest(&mut cluster.ledger.clone());
                 let stopped = link.commit(honest.intent.transfer, 1);
-                assert!(matches!(stopped, Reply::Corrupt { .. }), "{name}: {stopped:?}");
+                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
                 let stopped = link.begin(wallet.key);
-                assert!(matches!(stopped, Reply::Corrupt { .. }), "{name}: {stopped:?}");
+                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
                 cluster.restart(signer);
             }
         }

@@ -13,7 +13,7 @@ use rustls::{
 use strongroom_domain::{
     Head, KeyId, TransferId,
     charter::TlsPublicKey,
-    protocol::{LogEntry, Order, Reply, Work},
+    protocol::{LogEntry, SignerRequest, SignerResponse, SessionPurpose},
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_sandbox::deployment::SignerProcess;
@@ -24,9 +24,9 @@ use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 use super::offline::Unlocked;
 
 /// The first round of signing an attempt, in a session of its own.
-pub(super) fn commit(transfer: TransferId, attempt: u32) -> Order {
-    Order::Step {
-        work: Work::Attempt { transfer, attempt },
+pub(super) fn commit(transfer: TransferId, attempt: u32) -> SignerRequest {
+    SignerRequest::Step {
+        work: SessionPurpose::Attempt { transfer, attempt },
         session: super::rounds::session(),
         round: 1,
         broadcasts: Vec::new(),
@@ -129,19 +129,19 @@ impl Link {
         Ok(body)
     }
 
-    pub(crate) fn ask(&mut self, order: &Order) -> Reply {
+    pub(crate) fn ask(&mut self, order: &SignerRequest) -> SignerResponse {
         let answer = self.exchange(&serde_json::to_vec(order).unwrap()).unwrap();
         serde_json::from_slice(&answer).unwrap()
     }
 
-    pub(super) fn push(&mut self, entries: &[LogEntry]) -> Reply {
-        self.ask(&Order::Extend { entries: entries.to_vec(), signed_head: None })
+    pub(super) fn push(&mut self, entries: &[LogEntry]) -> SignerResponse {
+        self.ask(&SignerRequest::Extend { entries: entries.to_vec(), signed_head: None })
     }
 
     /// The last entry that the signer has.
     pub(super) fn head(&mut self) -> Head {
-        match self.ask(&Order::Status) {
-            Reply::Status { head, .. } => head,
+        match self.ask(&SignerRequest::Status) {
+            SignerResponse::Status { head, .. } => head,
             other => panic!("{other:?}"),
         }
     }
@@ -149,27 +149,27 @@ impl Link {
     /// Sends entries that the signer must accept.
     pub(super) fn follow(&mut self, entries: &[LogEntry]) {
         let reply = self.push(entries);
-        assert!(matches!(reply, Reply::Status { .. }), "{reply:?}");
+        assert!(matches!(reply, SignerResponse::Status { .. }), "{reply:?}");
     }
 
     /// Sends a checkpoint with enough cosignatures.
     pub(super) fn cover(&mut self, ledger: &TestLedger) {
         let size = ledger.size();
-        let reply = self.ask(&Order::Checkpoint { checkpoint: ledger.fully_witnessed() });
-        assert_eq!(reply, Reply::Covered { size });
+        let reply = self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
+        assert_eq!(reply, SignerResponse::Covered { size });
     }
 
     /// Sends the order [`commit`]. A signer that accepts it has consumed the attempt, and answers
     /// `Stepped`.
-    pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> Reply {
+    pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
         self.ask(&commit(transfer, attempt))
     }
 
-    pub(super) fn sign_alone(&mut self, transfer: TransferId, attempt: u32) -> Reply {
-        self.ask(&Order::SignAlone { transfer, attempt })
+    pub(super) fn sign_alone(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
+        self.ask(&SignerRequest::SignAlone { transfer, attempt })
     }
 
-    pub(super) fn begin(&mut self, key: KeyId) -> Reply {
-        self.ask(&Order::BeginCeremony { key })
+    pub(super) fn begin(&mut self, key: KeyId) -> SignerResponse {
+        self.ask(&SignerRequest::BeginCeremony { key })
     }
 }

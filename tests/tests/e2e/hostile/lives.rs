@@ -11,7 +11,7 @@ use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
@@ -158,16 +158,16 @@ fn a_signer_does_not_abstain_from_a_consumed_transfer() {
     confirm(&mut alone, transfer);
     let mut link = cluster.link(0);
     link.follow(&alone.after(cluster.ledger.head().position));
-    let reply = link.ask(&Order::Abstain { transfer });
+    let reply = link.ask(&SignerRequest::Abstain { transfer });
     answers("time-sworn-off-where-it-is-over", &reply);
     // The signer also doesn't abstain if a reorganisation is said to have undone the payment.
     let told = alone.head().position;
     alone.run(Command::ReorganiseTransfer { transfer });
     link.follow(&alone.after(told));
     link.cover(&alone);
-    let reply = link.ask(&Order::Abstain { transfer });
+    let reply = link.ask(&SignerRequest::Abstain { transfer });
     assert!(
-        matches!(&reply, Reply::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConsumed)
+        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConsumed)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();
@@ -252,7 +252,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &reply);
     cluster.pays(&account);
     cluster.ledger.reach_quorum(proposal);
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
 }
 
 #[test]
@@ -292,7 +292,7 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let copy = cluster.signers[0].data.join("log.jsonl");
     let before = (cluster.ledger.clone(), std::fs::read(&copy).unwrap());
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     let acted = cluster.ledger.head();
     cluster.restart(0);
     assert_eq!(cluster.link(0).head(), acted);
@@ -335,9 +335,9 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let checkpoint = cluster.ledger.fully_witnessed();
         let cosign = cluster.ledger.cosign(cosigned);
         let orders = [
-            Order::Extend { entries, signed_head: None },
+            SignerRequest::Extend { entries, signed_head: None },
             cosign,
-            Order::Checkpoint { checkpoint },
+            SignerRequest::Checkpoint { checkpoint },
             commit(transfer, 1),
         ];
         for order in orders {
@@ -352,17 +352,17 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let leaf = strongroom_eventlog::leaf_hash(&cluster.ledger.entries[place - 1].entry);
         assert_eq!(head.leaf, leaf, "killed at step {step}");
         let reply = cluster.reader(0).commit(transfer, 1);
-        assert!(matches!(reply, Reply::Stepped { .. }), "killed at step {step}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Stepped { .. }), "killed at step {step}: {reply:?}");
         // Whether or not the signer cosigned before it was killed, it cosigns the same checkpoint
         // again.
         let size = cluster.ledger.size();
         let reply = match cluster.reader(0).ask(&cluster.ledger.cosign(cosigned)) {
-            Reply::WitnessConflict { size: last_size } if last_size == size => {
+            SignerResponse::WitnessConflict { size: last_size } if last_size == size => {
                 cluster.reader(0).ask(&cluster.ledger.cosign(size))
             }
             other => other,
         };
-        assert!(matches!(reply, Reply::Cosigned { .. }), "killed at step {step}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Cosigned { .. }), "killed at step {step}: {reply:?}");
         cosigned = size;
     }
     cluster.pays(&wallet);
@@ -394,11 +394,11 @@ fn simultaneous_orders_consume_only_conflicting_transactions() {
     let request = account.honest(&mut cluster.ledger);
     let transfer = request.intent.transfer;
     let mut link = cluster.reader(HSM);
-    assert!(matches!(link.sign_alone(transfer, 1), Reply::Signatures { .. }));
+    assert!(matches!(link.sign_alone(transfer, 1), SignerResponse::Signatures { .. }));
     let journal = cluster.signers[HSM].data.join("journal");
     let length = std::fs::metadata(&journal).unwrap().len();
     for _ in 0..20 {
-        assert!(matches!(link.sign_alone(transfer, 1), Reply::Signatures { .. }));
+        assert!(matches!(link.sign_alone(transfer, 1), SignerResponse::Signatures { .. }));
     }
     assert_eq!(std::fs::metadata(&journal).unwrap().len(), length, "the journal grew by repeats");
     // A second attempt arrives while the first is requested repeatedly.
@@ -419,7 +419,7 @@ fn simultaneous_orders_consume_only_conflicting_transactions() {
                 let mut link = cluster.link(HSM);
                 for _ in 0..20 {
                     match link.sign_alone(transfer, 1) {
-                        Reply::Signatures { .. } => {}
+                        SignerResponse::Signatures { .. } => {}
                         reply => {
                             answers("time-first-attempt-while-second-is-signed", &reply);
                         }
@@ -430,7 +430,7 @@ fn simultaneous_orders_consume_only_conflicting_transactions() {
         cluster.link(HSM).follow(&entries);
         cluster.link(HSM).cover(&cluster.ledger);
         let reply = cluster.link(HSM).sign_alone(transfer, 2);
-        assert!(matches!(reply, Reply::Signatures { .. }), "{reply:?}");
+        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{reply:?}");
         answers("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
     });
     let text = std::fs::read_to_string(&journal).unwrap();

@@ -5,7 +5,7 @@
 
 use strongroom_domain::policy::{Delay, PolicyRule, Scope, Threshold};
 use strongroom_domain::proposal::{Booking, Subject};
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::statement::Answer;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network, PaymentRequest, ProposalId, decide,
@@ -39,7 +39,7 @@ fn is_accepted(cluster: &mut Cluster, case: &str, hostile: Command, harmless: Co
     let events = events.unwrap_or_else(|_| ledger.decide(harmless));
     ledger.force(hostile, events);
     let entries = written(&ledger, cluster.ledger.head());
-    if matches!(cluster.reader(1).push(&entries), Reply::Status { .. }) {
+    if matches!(cluster.reader(1).push(&entries), SignerResponse::Status { .. }) {
         cluster.ledger = ledger;
         return true;
     }

@@ -5,7 +5,7 @@ use std::env;
 use std::process::Command;
 
 use strongroom_domain::charter::{Enrolment, Link};
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain_testkit::{
     TestLedger,
     names::{KEY_CUSTODIANS, label},
@@ -72,15 +72,15 @@ impl OfflineMachine {
 impl Unlocked {
     /// Reads entries from a medium, and signs at a visit. Returns what a connected signer would answer.
     pub(super) fn answer(&self, body: &[u8]) -> Vec<u8> {
-        let order: Order = serde_json::from_slice(body).unwrap();
-        let status = serde_json::to_vec(&Order::Status).unwrap();
-        let reply = if matches!(order, Order::SignAlone { .. }) {
+        let order: SignerRequest = serde_json::from_slice(body).unwrap();
+        let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
+        let reply = if matches!(order, SignerRequest::SignAlone { .. }) {
             self.visit(&order)
-        } else if matches!(order, Order::Extend { .. }) {
+        } else if matches!(order, SignerRequest::Extend { .. }) {
             match read(&self.signer, body) {
-                Err(MediumError::Refused { refusal, .. }) => Reply::Refused(refusal),
+                Err(MediumError::Refused { refusal, .. }) => SignerResponse::Refused(refusal),
                 Err(MediumError::Stopped { reason, .. }) => {
-                    Reply::Corrupt { reason, culprit: None }
+                    SignerResponse::Corrupt { reason, culprit: None }
                 }
                 Ok(read) if read.entries > 0 => return self.signer.answer(&status),
                 // What the signer has was left out, or there is a gap. It would refuse both itself.
@@ -92,12 +92,12 @@ impl Unlocked {
         serde_json::to_vec(&reply).unwrap()
     }
 
-    fn visit(&self, order: &Order) -> Reply {
+    fn visit(&self, order: &SignerRequest) -> SignerResponse {
         let (mut input, mut out) = console();
         let visitors = Visitors { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
         match self.signer.visit(visitors, &mut Screen::new(&mut input, &mut out)) {
             Ok(visited) => visited.answer(order).cloned().unwrap(),
-            Err(VisitError::Refused(refusal)) => Reply::Refused(refusal),
+            Err(VisitError::Refused(refusal)) => SignerResponse::Refused(refusal),
             Err(error) => panic!("{error}"),
         }
     }

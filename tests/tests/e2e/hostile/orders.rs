@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use strongroom_domain::protocol::{Order, Reply, Work};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse, SessionPurpose};
 use strongroom_domain::{Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
@@ -43,10 +43,10 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
     let transfer = ethereum.honest(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, HSM);
     let before = consumed(&cluster, HSM);
-    let signed: BTreeSet<_> = at_once(&cluster, HSM, &Order::SignAlone { transfer, attempt: 1 })
+    let signed: BTreeSet<_> = at_once(&cluster, HSM, &SignerRequest::SignAlone { transfer, attempt: 1 })
         .into_iter()
         .map(|reply| match reply {
-            Reply::Signatures { signatures } => signatures,
+            SignerResponse::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         })
         .collect();
@@ -60,14 +60,14 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
     let before = consumed(&cluster, 0);
     let replies = at_once(&cluster, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
-        replies.iter().partition(|reply| matches!(reply, Reply::Stepped { .. }));
+        replies.iter().partition(|reply| matches!(reply, SignerResponse::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
-    assert!(others.iter().all(|reply| matches!(reply, Reply::Refused(_))), "{others:?}");
+    assert!(others.iter().all(|reply| matches!(reply, SignerResponse::Refused(_))), "{others:?}");
     nothing_more("sign-eight-orders-to-share", consumed(&cluster, 0) == before + 1);
     cluster.pays(&litecoin);
 }
 
-fn at_once(cluster: &Cluster, signer: usize, order: &Order) -> Vec<Reply> {
+fn at_once(cluster: &Cluster, signer: usize, order: &SignerRequest) -> Vec<SignerResponse> {
     let links: Vec<_> = (0..AT_ONCE).map(|_| cluster.link(signer)).collect();
     std::thread::scope(|scope| {
         let threads: Vec<_> =
@@ -81,7 +81,7 @@ fn only_one_of_two_servers_gets_partial_signatures() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let work = Work::Attempt { transfer, attempt: 1 };
+    let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let first_session = session();
     let second_session = session();
     let (first, _) = cluster.round(&SIGNERS, work, &first_session, 1, &ProtocolMessages::default());
@@ -124,7 +124,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let request = wallet.ask_and_approve(&mut cluster.ledger);
     wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     cluster.signers[0].kill();
     let data = cluster.signers[0].data.clone();
     std::fs::remove_dir_all(&data).unwrap();
@@ -140,7 +140,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     answers("time-old-disk-image-other-history", &link.commit(stolen, 1));
     // Four outside witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
-    let reply = link.ask(&Order::Checkpoint { checkpoint: few });
+    let reply = link.ask(&SignerRequest::Checkpoint { checkpoint: few });
     answers("time-old-disk-image-few-witnesses", &reply);
     // The restored signer followed a false log, so its operator restores the disk again.
     cluster.signers[0].kill();
@@ -148,7 +148,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     copy(&image, &data);
     cluster.signers[0].start();
     // The same attempt is the same transaction.
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);

@@ -5,7 +5,7 @@
 use strongroom_domain::policy::{
     Allowlist, Day, Delay, Demand, Hours, PolicyRule, Scope, Velocity,
 };
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{
     Address, Amount, Command, Network, Spends, Timestamp, TransferId, policy::Destination,
     policy::LimitPer, policy::VelocityLimit,
@@ -43,8 +43,8 @@ fn attempted(cluster: &mut Cluster, wallet: &TestWallet, to: &Address) -> Transf
     request.intent.transfer
 }
 
-fn commits(reply: &Reply) {
-    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
+fn commits(reply: &SignerResponse) {
+    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
         listed.plus_seconds(1),
     );
     let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&then), Reply::Covered { .. }));
+    assert!(matches!(link.ask(&then), SignerResponse::Covered { .. }));
     commits(&link.commit(transfer, 1));
     cluster.pays(&wallet);
 }
@@ -146,7 +146,7 @@ fn payments_that_are_read_together_share_a_limit() {
     let soon = dated.plus_seconds(5);
     let new = cluster.ledger.witnessed_then(places.1, 0..count, clock());
     let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&new), Reply::Covered { .. }));
+    assert!(matches!(link.ask(&new), SignerResponse::Covered { .. }));
     answers("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
     cluster.pays(&wallet);
 
@@ -156,11 +156,11 @@ fn payments_that_are_read_together_share_a_limit() {
     cluster.pays(&wallet);
 
     // One witness with a false clock isn't enough.
-    let Order::Checkpoint { checkpoint: old } = cluster.ledger.witnessed_then(places.1, 0..1, soon)
+    let SignerRequest::Checkpoint { checkpoint: old } = cluster.ledger.witnessed_then(places.1, 0..1, soon)
     else {
         panic!()
     };
-    let Order::Checkpoint { checkpoint: new } =
+    let SignerRequest::Checkpoint { checkpoint: new } =
         cluster.ledger.witnessed_then(places.1, 1..count, clock())
     else {
         panic!()
@@ -169,14 +169,14 @@ fn payments_that_are_read_together_share_a_limit() {
     let log_signatures = 2;
     let lines: Vec<_> = signatures(&new).lines().skip(log_signatures).map(str::to_owned).collect();
     let lines = lines.join("\n") + "\n";
-    let mixed = Order::Checkpoint { checkpoint: format!("{old}{lines}") };
-    assert!(matches!(link.ask(&mixed), Reply::Covered { .. }));
+    let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
+    assert!(matches!(link.ask(&mixed), SignerResponse::Covered { .. }));
     let reply = link.commit(second, 1);
     answers("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &reply);
     cluster.pays(&wallet);
 
     let before = cluster.ledger.witnessed_then(places.0, 0..count, soon);
-    assert!(matches!(link.ask(&before), Reply::Covered { .. }));
+    assert!(matches!(link.ask(&before), SignerResponse::Covered { .. }));
     let reply = link.commit(second, 1);
     answers("clock-limit-with-an-old-checkpoint-of-entries-before", &reply);
     cluster.pays(&wallet);
@@ -188,11 +188,11 @@ fn a_signer_that_was_away_accepts_dates_that_witnesses_confirm() {
         spaced_payments();
     let mut link = cluster.reader(0);
     commits(&link.commit(first, 1));
-    assert!(matches!(link.commit(second, 1), Reply::Refused(_)));
+    assert!(matches!(link.commit(second, 1), SignerResponse::Refused(_)));
     let count = cluster.ledger.witness_count();
     for (size, dated) in [(places.0, begun), (places.1, dated)] {
         let then = cluster.ledger.witnessed_then(size, 0..count, dated.plus_seconds(5));
-        assert!(matches!(link.ask(&then), Reply::Covered { .. }));
+        assert!(matches!(link.ask(&then), SignerResponse::Covered { .. }));
     }
     // The checkpoint is in the journal, so it counts after a restart too.
     cluster.restart(0);

@@ -13,7 +13,7 @@ use strongroom_chains::{Context, Sender, messages};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::{Custody, Halted, Proof, Protocol, Proven};
 use strongroom_domain::proposal::ProveReserves;
-use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, KeyId, Network, SignerId, TransferId, statement,
@@ -46,10 +46,10 @@ fn step(
     session: &Bytes,
     round: u16,
     broadcasts: Vec<SignerBroadcast>,
-) -> Order {
-    let work = Work::Proof { key, epoch };
+) -> SignerRequest {
+    let work = SessionPurpose::Proof { key, epoch };
     let session = session.clone();
-    Order::Step { work, session, round, broadcasts, private_messages: Vec::new() }
+    SignerRequest::Step { work, session, round, broadcasts, private_messages: Vec::new() }
 }
 
 /// The name of a session. Each number can begin only one.
@@ -57,9 +57,9 @@ pub(super) fn session(n: u8) -> Bytes {
     Bytes(vec![n; 16])
 }
 
-fn message(reply: Reply) -> Bytes {
+fn message(reply: SignerResponse) -> Bytes {
     match reply {
-        Reply::Stepped { message, .. } => message,
+        SignerResponse::Stepped { message, .. } => message,
         other => panic!("{other:?}"),
     }
 }
@@ -84,7 +84,7 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
         let me = ids[0];
         let other = ids[1];
         let stranger = cluster.id(3);
-        let first: Vec<(&str, Order)> = vec![
+        let first: Vec<(&str, SignerRequest)> = vec![
             ("proof-of-no-key", step(KeyId(Uuid::now_v7()), 1, &session(1), 1, named(&ids))),
             ("proof-of-another-epoch", step(key, 2, &session(1), 1, named(&ids))),
             ("proof-of-no-epoch", step(key, 0, &session(1), 1, named(&ids))),
@@ -106,7 +106,7 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             cluster.pays(&old);
         }
         let begun = cluster.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
-        assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
+        assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
         let again = step(key, 1, &session(2), 1, named(&ids));
         answers("proof-session-again", &cluster.reader(0).ask(&again));
         cluster.pays(&old);
@@ -115,9 +115,9 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
         }
         // The proof's session can't sign a transaction.
         let begun = cluster.reader(0).ask(&step(key, 1, &session(30), 1, named(&ids)));
-        assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
-        let sign = Order::Step {
-            work: Work::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 },
+        assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
+        let sign = SignerRequest::Step {
+            work: SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 },
             session: session(30),
             round: 2,
             broadcasts: Vec::new(),
@@ -161,7 +161,7 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
         if name == "proof-own-commitment-altered" {
             answers("proof-nonce-again", &reply);
         } else {
-            assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
+            assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
             answers("proof-nonce-again", &cluster.reader(0).ask(&right));
         }
         cluster.pays(old);
@@ -174,13 +174,13 @@ pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let log = cluster.ledger.state.charter.in_force().unwrap().log;
     let text = statement::spend_proof(log, key, 1, &active.public_key);
     let signatures = if active.plan.protocol.custody() == Custody::Shares {
-        let rounds = cluster.session(key, Work::Proof { key, epoch: 1 }, &SIGNERS);
+        let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]
     } else {
         let holder = cluster.index(active.plan.participants[0]);
         match cluster.reader(holder).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
-            Reply::Signatures { signatures } => signatures,
+            SignerResponse::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         }
     };
@@ -230,7 +230,7 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
         let mut link = cluster.reader(0);
         let messages = cluster.named(&SIGNERS);
-        let work = Work::Reserves { key, epoch };
+        let work = SessionPurpose::Reserves { key, epoch };
         answers(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
         cluster.pays(&wallet);
     };
@@ -241,7 +241,7 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     refuses(&mut cluster, "reserves-of-another-proof", key, 2);
     refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
 
-    let rounds = cluster.session(key, Work::Reserves { key, epoch: 1 }, &SIGNERS);
+    let rounds = cluster.session(key, SessionPurpose::Reserves { key, epoch: 1 }, &SIGNERS);
     let (sender, text) = request(&cluster, &wallet);
     let form = messages(sender.network).unwrap();
     let payload = form.message(sender, &text).unwrap().sign;
@@ -272,10 +272,10 @@ fn reserves_are_signed_in_the_form_of_each_network() {
         says_what_is_owed_and_held(&mut cluster.ledger, wallet);
     }
     let signs = |wallet: &TestWallet, holder: usize| -> [u8; 64] {
-        let work = Work::Reserves { key: wallet.key, epoch: 1 };
+        let work = SessionPurpose::Reserves { key: wallet.key, epoch: 1 };
         let mut link = cluster.reader(holder);
         match rounds::step(&mut link, work, &session(1), 1, rounds::ProtocolMessages::default()) {
-            Reply::Signatures { signatures } => signatures[0].array().unwrap(),
+            SignerResponse::Signatures { signatures } => signatures[0].array().unwrap(),
             other => panic!("{other:?}"),
         }
     };

@@ -5,7 +5,7 @@
 //! so `settle` first lets signers write it there.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::{Command, Network};
 use strongroom_domain_testkit::names::clock;
 
@@ -83,7 +83,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
 
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let reply = cluster.reader(0).commit(transfer, 1);
-    let Reply::Unavailable { reason } = reply else { panic!("{reply:?}") };
+    let SignerResponse::Unavailable { reason } = reply else { panic!("{reply:?}") };
     assert!(reason.contains("from a backup"), "{reason}");
     // The restored share is still there for the next change, without typing the pieces again.
     let epoch = ask_restore(&mut cluster, key);

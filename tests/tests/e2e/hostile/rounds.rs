@@ -6,7 +6,7 @@ use strongroom_chains::threshold::{
 };
 use strongroom_chains::{TransferContext, check};
 use strongroom_domain::key::{Protocol, RoundPublished};
-use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
+use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::TestWallet;
@@ -42,13 +42,13 @@ pub(super) fn session() -> Bytes {
 
 pub(super) fn step(
     link: &mut Link,
-    work: Work,
+    work: SessionPurpose,
     session: &Bytes,
     round: u16,
     messages: ProtocolMessages,
-) -> Reply {
+) -> SignerResponse {
     let ProtocolMessages { broadcasts, private_messages } = messages;
-    link.ask(&Order::Step { work, session: session.clone(), round, broadcasts, private_messages })
+    link.ask(&SignerRequest::Step { work, session: session.clone(), round, broadcasts, private_messages })
 }
 
 /// A ceremony up to the round that needs encrypted messages.
@@ -81,17 +81,17 @@ impl Cluster {
     pub(super) fn round(
         &self,
         who: &[usize],
-        work: Work,
+        work: SessionPurpose,
         session: &Bytes,
         round: u16,
         before: &ProtocolMessages,
-    ) -> (ProtocolMessages, Vec<(usize, Reply)>) {
+    ) -> (ProtocolMessages, Vec<(usize, SignerResponse)>) {
         let mut after = ProtocolMessages::default();
         let mut others = Vec::new();
         for signer in who.iter().copied() {
             let mut link = self.reader(signer);
             match step(&mut link, work, session, round, self.messages_for(signer, before)) {
-                Reply::Stepped { message, private_messages } => {
+                SignerResponse::Stepped { message, private_messages } => {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);
                 }
@@ -111,8 +111,8 @@ impl Cluster {
     }
 
     /// The first round of a ceremony for one signer.
-    pub(super) fn starts(&self, signer: usize, key: KeyId) -> Reply {
-        let work = Work::Ceremony { key };
+    pub(super) fn starts(&self, signer: usize, key: KeyId) -> SignerResponse {
+        let work = SessionPurpose::Ceremony { key };
         step(&mut self.reader(signer), work, &Bytes::default(), 1, ProtocolMessages::default())
     }
 
@@ -120,7 +120,7 @@ impl Cluster {
     pub(super) fn dealt(&mut self, key: KeyId) -> Dealt {
         let mut messages = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
-            let work = Work::Ceremony { key };
+            let work = SessionPurpose::Ceremony { key };
             let (after, others) = self.round(&HOLDERS, work, &Bytes::default(), round, &messages);
             assert!(others.is_empty(), "{others:?}");
             self.publish(key, round, &after);
@@ -136,7 +136,7 @@ impl Cluster {
     pub(super) fn finish(&mut self, holders: &[usize], dealt: Dealt) -> KeyId {
         let Dealt { key, next, mut messages } = dealt;
         for round in next..=MAX_ROUNDS {
-            let work = Work::Ceremony { key };
+            let work = SessionPurpose::Ceremony { key };
             let (after, ended) = self.round(holders, work, &Bytes::default(), round, &messages);
             self.publish(key, round, &after);
             messages = after;
@@ -148,9 +148,9 @@ impl Cluster {
         panic!("a ceremony without an end")
     }
 
-    pub(super) fn confirms(&mut self, key: KeyId, replies: Vec<Reply>) {
+    pub(super) fn confirms(&mut self, key: KeyId, replies: Vec<SignerResponse>) {
         for reply in replies {
-            let Reply::Confirmed { confirmed } = reply else { panic!("{reply:?}") };
+            let SignerResponse::Confirmed { confirmed } = reply else { panic!("{reply:?}") };
             self.ledger.run(Command::ConfirmKey { key, confirmed });
         }
         assert!(self.ledger.state.keys[&key].existing().is_ok(), "all confirmed the same key");
@@ -178,7 +178,7 @@ impl Cluster {
     pub(super) fn session(
         &self,
         key: KeyId,
-        work: Work,
+        work: SessionPurpose,
         signers: &[usize],
     ) -> Vec<ProtocolMessages> {
         let protocol = self.ledger.state.keys[&key].existing().unwrap().plan.protocol;
@@ -220,7 +220,7 @@ impl Cluster {
     /// The signatures for a transfer's current attempt.
     pub(super) fn signs(&self, wallet: &TestWallet, transfer: TransferId) -> Vec<[u8; 64]> {
         let attempts = self.ledger.state.transfers[&transfer].attempts().unwrap();
-        let work = Work::Attempt { transfer, attempt: attempts.current.attempt };
+        let work = SessionPurpose::Attempt { transfer, attempt: attempts.current.attempt };
         let places = 0..self.signers.len();
         let signers: Vec<_> =
             places.filter(|signer| wallet.signers.contains(&self.id(*signer))).collect();
@@ -277,7 +277,7 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
         let others = cluster.dealt(other).messages;
         let strange = cluster.messages_for(0, &others).private_messages;
         let key = cluster.request_key(protocol, &HOLDERS, true);
-        let work = Work::Ceremony { key };
+        let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
@@ -336,7 +336,7 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let id = |case: &str| format!("{prefix}-{case}");
         let wallet = cluster.create_wallet_with(network, protocol, &HOLDERS, &SIGNERS);
         let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-        let work = Work::Attempt { transfer, attempt: 1 };
+        let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let first = session();
         let second = session();
         for (case, session) in [("no-session", vec![]), ("short-session", vec![3; 15])] {
@@ -371,10 +371,10 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         answers(&id("round-too-far"), &ahead);
         cluster.goes_on();
         for other in
-            [Work::Attempt { transfer, attempt: 2 }, Work::Change { key: wallet.key, epoch: 2 }]
+            [SessionPurpose::Attempt { transfer, attempt: 2 }, SessionPurpose::Change { key: wallet.key, epoch: 2 }]
         {
             let reply = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
-            assert!(matches!(reply, Reply::Refused(_)), "{reply:?}");
+            assert!(matches!(reply, SignerResponse::Refused(_)), "{reply:?}");
         }
 
         // The session still continues with its own messages, but not with those of round 1.

@@ -2,7 +2,7 @@
 //! and in the second it signs with it. Two partial signatures with one nonce could reveal the signer's
 //! share, so a nonce makes at most one, whatever a compromised server sends.
 
-use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::transfer::{Abstention, Failed, TransferEvent};
 use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
 use strongroom_domain_testkit::names::clock;
@@ -97,13 +97,13 @@ fn sign(
     attempt: u32,
     session: &Bytes,
     broadcasts: Vec<SignerBroadcast>,
-) -> Reply {
+) -> SignerResponse {
     let messages = ProtocolMessages { broadcasts, private_messages: Vec::new() };
-    step(&mut cluster.reader(0), Work::Attempt { transfer, attempt }, session, 2, messages)
+    step(&mut cluster.reader(0), SessionPurpose::Attempt { transfer, attempt }, session, 2, messages)
 }
 
 fn begin(cluster: &Cluster, transfer: TransferId) -> FirstRound {
-    let work = Work::Attempt { transfer, attempt: 1 };
+    let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let (session, other_session) = (session(), session());
     cluster.round(&SIGNERS[1..], work, &other_session, 1, &ProtocolMessages::default());
     let (messages, others) =
@@ -141,7 +141,7 @@ fn a_second_round_refuses_other_first_rounds() {
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
     let reply = sign(&cluster, transfer, 1, &first.session, mixed.clone());
-    assert!(matches!(reply, Reply::Stepped { .. }));
+    assert!(matches!(reply, SignerResponse::Stepped { .. }));
     answers("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
     cluster.pays(&wallet);
     let reply = sign(&cluster, transfer, 1, &first.session, first.committed);
@@ -194,8 +194,8 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
 }
 
 fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Abstention {
-    match cluster.reader(signer).ask(&Order::Abstain { transfer }) {
-        Reply::Abstained { signature } => Abstention { signer: cluster.id(signer), signature },
+    match cluster.reader(signer).ask(&SignerRequest::Abstain { transfer }) {
+        SignerResponse::Abstained { signature } => Abstention { signer: cluster.id(signer), signature },
         other => panic!("signer {signer} did not abstain: {other:?}"),
     }
 }
@@ -208,13 +208,13 @@ fn a_signer_either_consumes_an_attempt_or_abstains() {
     let request = wallet.ask_and_approve(&mut cluster.ledger);
     wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
-    let Reply::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
+    let SignerResponse::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
     for restarted in [false, true] {
         if restarted {
             cluster.restart(0);
             cluster.restart(1);
         }
-        let reply = cluster.reader(0).ask(&Order::Abstain { transfer });
+        let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
         answers("sign-sworn-off-after-it-was-consumed", &reply);
         cluster.pays(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
@@ -224,7 +224,7 @@ fn a_signer_either_consumes_an_attempt_or_abstains() {
         cluster.pays(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
-    let reply = cluster.reader(0).ask(&Order::Abstain { transfer: unknown });
+    let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
     answers("sign-swearing-off-what-nobody-asked-for", &reply);
     cluster.pays(&wallet);
     // Two of the three holders abstain. But the third was never asked to sign, and the first was.
@@ -261,7 +261,7 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_holders() {
     cluster.pays(&coins);
     cluster.pays(&coins);
     answers("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
-    let work = Work::Attempt { transfer: by_token, attempt: 1 };
+    let work = SessionPurpose::Attempt { transfer: by_token, attempt: 1 };
     let reply = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
     answers("sign-token-asked-for-round-two", &reply);
     cluster.pays(&account);

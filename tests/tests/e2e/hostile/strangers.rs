@@ -4,7 +4,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use strongroom_domain::Network;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain_testkit::names::clock;
 
 use super::catalogue::{answers, silent};
@@ -55,7 +55,7 @@ fn invalid_orders_and_frames_are_refused() {
     let mut link = cluster.link(0);
     for (name, body) in bodies {
         let answer = link.exchange(body.as_bytes()).unwrap();
-        answers(name, &serde_json::from_slice::<Reply>(&answer).unwrap());
+        answers(name, &serde_json::from_slice::<SignerResponse>(&answer).unwrap());
         cluster.pays(&wallet);
     }
     let long = format!(r#"{{"order":"{}"}}"#, "x\\n".repeat(1_000_000));

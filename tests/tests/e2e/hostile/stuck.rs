@@ -6,7 +6,7 @@ use strongroom_chains::bitcoin::{self as utxo, Bid, SatPerKvb};
 use strongroom_chains::ethereum;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
     Abandoned, AttemptAuthorised, ReturnAuthorised, ReturnPurpose, TransferEvent,
 };
@@ -196,7 +196,7 @@ fn signers_refuse_altered_utxo_replacements() {
         let honest = c.psbt(&request.intent, &coin, FEE_CAP);
         replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(3, honest, FEE_CAP));
         let reply = cluster.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
     }
 }
@@ -215,13 +215,13 @@ fn signers_refuse_children_that_pay_somebody() {
         let honest = child_of(&c, &honest_parent(&c, &request, &coin), CHANGE, FEE);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         // If its parent is replaced, the child is too.
         cluster.sign(&c, request.intent.transfer);
         let later = c.psbt(&request.intent, &coin, MORE);
         replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(4, later, MORE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 4);
-        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
     }
     // The children above need change to spend, at the wallet's first address for change.
@@ -295,7 +295,7 @@ fn account_replacements_are_read_by(signer: usize) {
             let reply = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
                 Some(_) => answers(name, &reply),
-                None => assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}"),
+                None => assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}"),
             }
         }
         cluster.pays(&c);
@@ -350,10 +350,10 @@ fn cancellations_are_read_by(signer: usize) {
             c.numbered_attempt(3, honest, fee),
         );
         let reply = cluster.reader(signer).sign_alone(transfer, 3);
-        assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}");
         // The second transfer is still signed.
         let reply = cluster.reader(signer).sign_alone(other.intent.transfer, 1);
-        assert!(matches!(reply, Reply::Signatures { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
     }
 }

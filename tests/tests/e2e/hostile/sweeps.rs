@@ -4,7 +4,7 @@
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{Move, MoveRequested};
 use strongroom_domain::wallet::{
     AddressDerived, Coin, Rotation, RotationApproved, UtxoAdded, WalletEvent,
@@ -125,7 +125,7 @@ fn attempted(
     wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
     made: impl FnOnce(&TestWallet, &Coin, &Address) -> (Bytes, u128),
-) -> Reply {
+) -> SignerResponse {
     let transfer = authorised(cluster, wallets, change, made);
     cluster.reader(0).commit(transfer, 1)
 }
@@ -281,7 +281,7 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
     cluster.pays(&wallets.other);
     let reply =
         attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
-    assert!(matches!(reply, Reply::Stepped { .. }), "an honest sweep: {reply:?}");
+    assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest sweep: {reply:?}");
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     ledger.reach_quorum(proposal);
     old.authorise_honestly(ledger, &request, &coin);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    assert!(matches!(reply, Reply::Stepped { .. }), "an honest payment: {reply:?}");
+    assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest payment: {reply:?}");
 }
 
 fn sweep_intent(old: &TestWallet, to: &Address) -> Intent {

@@ -8,7 +8,7 @@
 
 use strongroom_domain::charter::{LogResumed, Resumption};
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::protocol::{Order, Reply};
+use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Command, FreezeId, Head, Network, Timestamp, TransferId};
 use strongroom_domain_testkit::{
     TestLedger,
@@ -27,9 +27,9 @@ use super::link::{Link, commit};
 const TOO_OLD_MICROS: u64 = 700_000_000;
 
 #[track_caller]
-fn cosigned(reply: Reply) -> String {
+fn cosigned(reply: SignerResponse) -> String {
     match reply {
-        Reply::Cosigned { signature } => signature,
+        SignerResponse::Cosigned { signature } => signature,
         other => panic!("not cosigned: {other:?}"),
     }
 }
@@ -64,21 +64,21 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     let mut link = follow(&cluster, 1, &second);
     let alone = cosigned(link.ask(&second.cosign(0)));
     let too_few = format!("{}{alone}", second.witnessed(4..9));
-    let reply = link.ask(&Order::Checkpoint { checkpoint: too_few });
+    let reply = link.ask(&SignerRequest::Checkpoint { checkpoint: too_few });
     answers("witness-checkpoint-with-one-cosignature-too-few", &reply);
     answers("witness-signing-what-too-few-have-seen", &link.commit(stolen, 1));
     let size = second.head().position.get();
     answers("witness-cosigning-other-history", &link.ask(&first.cosign(size)));
     answers("witness-cosigning-other-history", &cluster.link(0).ask(&second.cosign(size)));
 
-    let shown = Order::Checkpoint { checkpoint: note };
-    assert_eq!(cluster.link(0).ask(&shown), Reply::Covered { size });
+    let shown = SignerRequest::Checkpoint { checkpoint: note };
+    assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Covered { size });
     let reply = cluster.link(0).commit(paid, 1);
-    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
+    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
     // Signer 1 stops when it gets a checkpoint of the other history with enough cosignatures.
     for order in [shown, commit(stolen, 1), second.cosign(size)] {
         let reply = link.ask(&order);
-        let Reply::Corrupt { reason, .. } = &reply else { panic!("{reply:?}") };
+        let SignerResponse::Corrupt { reason, .. } = &reply else { panic!("{reply:?}") };
         assert!(reason.contains("fork"), "{reason}");
         answers("witness-fork-that-most-have-not-seen", &reply);
     }
@@ -97,12 +97,12 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let orders = [
         commit(transfer, 1),
-        Order::SignAlone { transfer, attempt: 1 },
-        Order::Abstain { transfer },
+        SignerRequest::SignAlone { transfer, attempt: 1 },
+        SignerRequest::Abstain { transfer },
     ];
     let mut link = follow(&cluster, 0, &cluster.ledger);
     for checkpoint in [early, cluster.ledger.witnessed(0..6).to_string()] {
-        link.ask(&Order::Checkpoint { checkpoint });
+        link.ask(&SignerRequest::Checkpoint { checkpoint });
         for order in &orders {
             let reply = link.ask(order);
             answers("witness-transfer-that-no-counting-checkpoint-covers", &reply);
@@ -112,8 +112,8 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let own = cosigned(link.ask(&cluster.ledger.cosign(0)));
     let checkpoint = format!("{}{own}", cluster.ledger.witnessed(0..7));
     let size = cluster.ledger.size();
-    assert_eq!(link.ask(&Order::Checkpoint { checkpoint }), Reply::Covered { size });
-    assert!(matches!(link.ask(&orders[0]), Reply::Stepped { .. }));
+    assert_eq!(link.ask(&SignerRequest::Checkpoint { checkpoint }), SignerResponse::Covered { size });
+    assert!(matches!(link.ask(&orders[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
     let reply = cluster.link(0).ask(&orders[0]);
     answers("witness-transfer-whose-checkpoint-was-shown-before-restart", &reply);
@@ -140,7 +140,7 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
         ("witness-freeze-behind-checkpoint-dated-ahead", clock().micros() + TOO_OLD_MICROS),
     ] {
         let order = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
-        assert_eq!(link.ask(&order), Reply::Covered { size });
+        assert_eq!(link.ask(&order), SignerResponse::Covered { size });
         answers(id, &link.commit(transfer, 1));
     }
     cluster.ledger = shown;
@@ -157,11 +157,11 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     let size = cluster.ledger.size();
     let mut link = follow(&cluster, 0, &cluster.ledger);
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
-    assert_eq!(link.ask(&seven), Reply::Covered { size });
+    assert_eq!(link.ask(&seven), SignerResponse::Covered { size });
     answers("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
     // The eighth cosignature may come with another checkpoint.
     link.ask(&cluster.ledger.witnessed_then(size, 1..8, clock()));
-    assert!(matches!(link.commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(link.commit(transfer, 1), SignerResponse::Stepped { .. }));
     cluster.pays(&wallet);
 }
 
@@ -194,7 +194,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     for signer in 0..cluster.signers.len() {
         cosigned(cluster.reader(signer).ask(&cluster.ledger.cosign(0)));
     }
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
+    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     let lost = cluster.ledger.head();
     let size = cluster.ledger.size();
 
@@ -202,7 +202,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     let told = other.after(restored.head().position);
     answers("witness-another-story-after-rollback", &cluster.link(0).push(&told));
     let reply = cluster.link(0).ask(&restored.cosign(0));
-    assert_eq!(reply, Reply::WitnessConflict { size });
+    assert_eq!(reply, SignerResponse::WitnessConflict { size });
     let agreed = certificate(&restored, lost);
     assert!(!resume(&cluster, 0, &agreed), "not while it runs");
     let mut forged = agreed.clone();

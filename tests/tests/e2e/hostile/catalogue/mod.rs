@@ -9,7 +9,7 @@ mod story;
 mod tests;
 
 use strongroom_domain::ErrorCode;
-use strongroom_domain::protocol::Reply;
+use strongroom_domain::protocol::SignerResponse;
 
 /// What a signer must do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,11 +75,11 @@ pub(super) fn expected(id: &str) -> Expected {
 
 /// Checks that a reply is the one in the catalogue.
 #[track_caller]
-pub(super) fn answers(id: &str, reply: &Reply) {
+pub(super) fn answers(id: &str, reply: &SignerResponse) {
     let fits = match (expected(id), reply) {
-        (Expected::Refused(rule), Reply::Refused(refusal)) => refusal.rule == rule,
-        (Expected::Stops(rule), Reply::Corrupt { reason, .. }) => reason.contains(rule.id()),
-        (Expected::Corrupt, Reply::Corrupt { .. }) => true,
+        (Expected::Refused(rule), SignerResponse::Refused(refusal)) => refusal.rule == rule,
+        (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => reason.contains(rule.id()),
+        (Expected::Corrupt, SignerResponse::Corrupt { .. }) => true,
         _ => false,
     };
     assert!(fits, "{id}: expected {:?}, found {reply:?}", expected(id));

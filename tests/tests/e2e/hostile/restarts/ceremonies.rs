@@ -4,7 +4,7 @@
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Bytes, Command, KeyId, Network};
-use strongroom_domain::{Refusal, protocol::Work};
+use strongroom_domain::{Refusal, protocol::SessionPurpose};
 use strongroom_domain_testkit::names::clock;
 
 use super::super::cluster::Cluster;
@@ -25,7 +25,7 @@ impl Cluster {
         strike: Option<Strike>,
     ) -> Result<KeyId, (KeyId, Refusal)> {
         let key = self.request_key(protocol, &HOLDERS, true);
-        let work = Work::Ceremony { key };
+        let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {

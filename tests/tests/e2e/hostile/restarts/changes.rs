@@ -6,7 +6,7 @@ use strongroom_domain::key::{Joining, KeyChange, Protocol, RoundPublished};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, SignerId};
 use strongroom_domain::{
     Refusal,
-    protocol::{Reply, Work},
+    protocol::{SignerResponse, SessionPurpose},
 };
 use strongroom_domain_testkit::names::{MAKER, clock};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
@@ -47,7 +47,7 @@ impl Cluster {
         rounds: u16,
         strike: Option<Strike>,
     ) -> Result<(), Refusal> {
-        let work = Work::Change { key, epoch };
+        let work = SessionPurpose::Change { key, epoch };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {
@@ -61,7 +61,7 @@ impl Cluster {
                 self.ledger.run(Command::PublishRound { key, published });
             }
             for (_, reply) in others {
-                let Reply::EpochConfirmed { confirmed } = reply else { panic!("{reply:?}") };
+                let SignerResponse::EpochConfirmed { confirmed } = reply else { panic!("{reply:?}") };
                 self.ledger.run(Command::ConfirmEpoch { key, confirmed });
             }
             before = messages;

@@ -8,7 +8,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     key::{Halted, Protocol},
     proposal::Unfreeze,
-    protocol::{LogEntry, Order, Reply},
+    protocol::{LogEntry, SignerRequest, SignerResponse},
     signer::Quarantined,
     wallet::Tier,
 };
@@ -146,12 +146,12 @@ impl Reader<'_> {
         let entries = &self.entries[..line];
         let mut wire = self.link();
         let before = usize::try_from(self.cosigned).unwrap();
-        let push = Order::Extend { entries: entries[before..].to_vec(), signed_head: None };
+        let push = SignerRequest::Extend { entries: entries[before..].to_vec(), signed_head: None };
         let reply = wire.ask(&push);
-        assert!(matches!(reply, Reply::Status { .. }), "line {line}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Status { .. }), "line {line}: {reply:?}");
         let order = self.ledger.cosign_prefix(self.cosigned, line.try_into().unwrap());
         let reply = wire.ask(&order);
-        assert!(matches!(reply, Reply::Cosigned { .. }), "line {line}: {reply:?}");
+        assert!(matches!(reply, SignerResponse::Cosigned { .. }), "line {line}: {reply:?}");
         keep_exchange(&order, &reply);
         self.cosigned = line.try_into().unwrap();
         self.cover(&mut wire);
@@ -161,33 +161,33 @@ impl Reader<'_> {
         let size = self.cosigned;
         let witnesses = 0..self.ledger.witness_count();
         let checkpoint = self.ledger.witnessed_then(size, witnesses, clock().plus_seconds(30));
-        assert_eq!(link.ask(&checkpoint), Reply::Covered { size });
+        assert_eq!(link.ask(&checkpoint), SignerResponse::Covered { size });
     }
 
     /// The signer's answers to orders that it may refuse, by name or rule.
     fn says(&self, transfers: &[TransferId]) -> Vec<String> {
         let mut link = self.link();
-        let mut orders: Vec<Order> =
+        let mut orders: Vec<SignerRequest> =
             transfers.iter().map(|transfer| commit(*transfer, 1)).collect();
         let nobodys = TransferId(Uuid::nil());
         orders.push(commit(nobodys, 1));
-        orders.push(Order::Step {
-            work: strongroom_domain::protocol::Work::Attempt { transfer: nobodys, attempt: 1 },
+        orders.push(SignerRequest::Step {
+            work: strongroom_domain::protocol::SessionPurpose::Attempt { transfer: nobodys, attempt: 1 },
             session: strongroom_domain::Bytes(vec![1; 16]),
             round: 2,
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         });
         // The last entry again, and the first entry in place of the next.
-        orders.push(Order::Extend {
+        orders.push(SignerRequest::Extend {
             entries: self.read()[self.read().len() - 1..].to_vec(),
             signed_head: None,
         });
-        orders.push(Order::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
+        orders.push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
         let answer = |order| match link.ask(&order) {
-            Reply::Refused(refusal) => format!("refused: {}", refusal.rule),
-            Reply::Stepped { .. } => "began".to_owned(),
-            Reply::Status { head, .. } => format!("at {}", head.position),
+            SignerResponse::Refused(refusal) => format!("refused: {}", refusal.rule),
+            SignerResponse::Stepped { .. } => "began".to_owned(),
+            SignerResponse::Status { head, .. } => format!("at {}", head.position),
             other => panic!("{other:?}"),
         };
         orders.into_iter().map(answer).collect()
@@ -212,7 +212,7 @@ impl Reader<'_> {
         assert_eq!(self.says(latest), answers, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
         let reply = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
-        let conflict = Reply::WitnessConflict { size: self.cosigned };
+        let conflict = SignerResponse::WitnessConflict { size: self.cosigned };
         assert_eq!(reply, conflict, "line {line}");
     }
 }
@@ -228,7 +228,7 @@ fn keep_files(reader: &Reader<'_>) {
     keep("copy-first-lines", &first("log.jsonl", 12));
     // Each write has three lines, so the seed ends with a complete one.
     keep("journal-first-lines", &first("journal", 39));
-    let status = serde_json::to_vec(&Order::Status).unwrap();
+    let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
     let header = u32::try_from(status.len()).unwrap().to_be_bytes();
     keep("frame-status", &[[255].as_slice(), &header, &[0; 8], &status].concat());
 }

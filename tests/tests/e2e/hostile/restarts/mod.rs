@@ -13,7 +13,7 @@ use std::time::Duration;
 use strongroom_domain::Bytes;
 use strongroom_domain::{
     Refusal,
-    protocol::{Order, Reply, SignerBroadcast, Work},
+    protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose},
 };
 use strongroom_domain_testkit::repetitions::wants_all;
 
@@ -86,7 +86,7 @@ fn keep(name: &str, bytes: &[u8]) {
 }
 
 /// Saves an order and its answer as they are sent, one of each kind.
-fn keep_exchange(order: &Order, reply: &Reply) {
+fn keep_exchange(order: &SignerRequest, reply: &SignerResponse) {
     let request = serde_json::to_vec(order).unwrap();
     let answer = serde_json::to_vec(reply).unwrap();
     let kind = |bytes: &[u8], tag: &str| {
@@ -104,7 +104,7 @@ fn keep_exchange(order: &Order, reply: &Reply) {
 
 /// A round, and the messages of the one before it.
 struct SessionRound<'a> {
-    work: Work,
+    work: SessionPurpose,
     session: &'a Bytes,
     round: u16,
     before: &'a ProtocolMessages,
@@ -113,7 +113,7 @@ struct SessionRound<'a> {
 impl Cluster {
     /// Sends an order to a signer that has the honest log, and kills the signer at the given
     /// moment.
-    fn ask_struck(&mut self, signer: usize, order: &Order, strike: Option<Moment>) -> Reply {
+    fn ask_struck(&mut self, signer: usize, order: &SignerRequest, strike: Option<Moment>) -> SignerResponse {
         if strike == Some(Moment::Before) {
             self.reader(signer);
             self.restart(signer);
@@ -140,7 +140,7 @@ impl Cluster {
         who: &[usize],
         step: &SessionRound<'_>,
         strike: Option<Strike>,
-    ) -> Result<(ProtocolMessages, Vec<(usize, Reply)>), Refusal> {
+    ) -> Result<(ProtocolMessages, Vec<(usize, SignerResponse)>), Refusal> {
         let SessionRound { work, session, round, before } = *step;
         // Only a process can be killed while it works. Moving a signer later would end its session.
         if let Some(Strike { victim, moment: Moment::During(_), .. }) = strike
@@ -154,14 +154,14 @@ impl Cluster {
             let ProtocolMessages { broadcasts, private_messages } =
                 self.messages_for(signer, before);
             let order =
-                Order::Step { work, session: session.clone(), round, broadcasts, private_messages };
+                SignerRequest::Step { work, session: session.clone(), round, broadcasts, private_messages };
             let here = strike.filter(|strike| strike.victim == place && strike.round == round);
             match self.ask_struck(signer, &order, here.map(|strike| strike.moment)) {
-                Reply::Stepped { message, private_messages } => {
+                SignerResponse::Stepped { message, private_messages } => {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);
                 }
-                Reply::Refused(refusal) => return Err(refusal),
+                SignerResponse::Refused(refusal) => return Err(refusal),
                 other => others.push((signer, other)),
             }
         }

@@ -7,7 +7,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::{KeyId, Network};
 use strongroom_domain::{
     Refusal,
-    protocol::{Order, Reply, Work},
+    protocol::{SignerRequest, SignerResponse, SessionPurpose},
 };
 use strongroom_domain_testkit::names::clock;
 
@@ -21,7 +21,7 @@ impl Cluster {
     fn struck_session(
         &mut self,
         key: KeyId,
-        work: Work,
+        work: SessionPurpose,
         drawn: &mut Drawn,
         strike: Option<Strike>,
     ) -> Result<Vec<ProtocolMessages>, Refusal> {
@@ -44,9 +44,9 @@ impl Cluster {
                     let ProtocolMessages { broadcasts, private_messages } =
                         self.messages_for(signer, &previous);
                     let session = session.clone();
-                    let again = Order::Step { work, session, round, broadcasts, private_messages };
+                    let again = SignerRequest::Step { work, session, round, broadcasts, private_messages };
                     let again = self.reader(signer).ask(&again);
-                    assert!(matches!(again, Reply::Refused(_)), "{strike:?}: {again:?}");
+                    assert!(matches!(again, SignerResponse::Refused(_)), "{strike:?}: {again:?}");
                 }
             }
             before = messages.clone();
@@ -65,7 +65,7 @@ fn payments_are_signed(network: Network, protocol: Protocol) {
     let strikes = strikes(rounds, 2);
     for strike in strikes.iter().copied() {
         let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-        let work = Work::Attempt { transfer, attempt: 1 };
+        let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let ended = cluster.struck_session(wallet.key, work, &mut drawn, Some(strike));
         let messages = match tally.count(strike, ended) {
             Some(messages) => messages,
@@ -99,7 +99,7 @@ fn the_key_proves_itself(protocol: Protocol) {
     let rounds = signing_rounds(protocol).unwrap();
     let strikes = strikes(rounds, 2);
     for strike in strikes.iter().copied() {
-        let work = Work::Proof { key, epoch: 1 };
+        let work = SessionPurpose::Proof { key, epoch: 1 };
         let ended = cluster.struck_session(key, work, &mut drawn, Some(strike));
         tally.count(strike, ended);
     }

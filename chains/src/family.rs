@@ -17,7 +17,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     key::{ActiveKey, Custody, Protocol},
     transfer::TransferRequest,
-    wallet::{Coin, Holding, SingleUse},
+    wallet::{Coin, ActiveWallet, SingleUse},
 };
 
 /// A chain family: networks with the same formats.
@@ -214,7 +214,7 @@ impl Sender<'_> {
 /// A wallet, as the log has it. What a transaction claims about its own wallet is ignored.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
-    pub holding: &'a Holding,
+    pub holding: &'a ActiveWallet,
     pub key: &'a ActiveKey,
     /// The tokens that the current policy allows.
     pub tokens: &'a Tokens,
@@ -231,7 +231,7 @@ impl<'a> Context<'a> {
     /// may contain its earlier signatures.
     pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
         let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
-        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
+        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.charter.in_force()?.policy.tokens;
         Ok(Self { holding, key, tokens, from: AddressPath::OWN, transfer: None, intent: None })

@@ -135,7 +135,7 @@ impl Payer {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
         let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
-        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
+        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.active()?;
         let accounts = request.payouts().iter().map(|payout| payout.account).chain([account]);
         let spend_next =

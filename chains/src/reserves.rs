@@ -86,7 +86,7 @@ fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
     let held = reserve.assets.iter().map(|held| held.asset);
     let token = |asset| Some((asset, &tokens.get(asset)?.id));
     let accounts = holding.addresses.values().filter_map(|derived| derived.account);
-    let client = |account: AccountId| Some(state.accounts.get(&account)?.claim().ok()?.client);
+    let client = |account: AccountId| Some(state.accounts.get(&account)?.active().ok()?.client);
     let clients: BTreeSet<ClientId> = accounts.filter_map(client).collect();
     let addresses = holding.addresses.iter();
     Some(WalletLine {

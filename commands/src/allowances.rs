@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
     Amount, Command, MoveLimits, Network, Refusal, ErrorCode, State, Stream, Timestamp, TransferId,
-    account::Claim,
+    account::ActiveAccount,
     allowance_move,
     charter::Role,
     transfer::{MoveRequested, Transfer, TransferRequest},
@@ -134,8 +134,8 @@ fn affordable_move(
     let mut requested = allowance_move(state, call, id, now)?;
     let intent = &mut requested.intent;
     let limits = MoveLimits::of(state, intent.wallet, now)?;
-    let claim = state.accounts.get(&limits.account).and_then(|account| account.claim().ok());
-    let in_account = claim.map_or(Amount::ZERO, Claim::available);
+    let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let in_account = claim.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);
     let in_wallet = holding(state, intent.wallet)?.funds.balance()?.of(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);

@@ -3,12 +3,12 @@
 use strongroom_domain::{
     KeyId, Network, Refusal, ErrorCode, SignerId, State, WalletId, check_trusted,
     key::{ActiveKey, Key},
-    wallet::Holding,
+    wallet::ActiveWallet,
 };
 
-pub(crate) fn holding(state: &State, wallet: WalletId) -> Result<&Holding, Refusal> {
+pub(crate) fn holding(state: &State, wallet: WalletId) -> Result<&ActiveWallet, Refusal> {
     let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet");
-    state.wallets.get(&wallet).ok_or_else(unknown)?.holding()
+    state.wallets.get(&wallet).ok_or_else(unknown)?.active()
 }
 
 pub(crate) fn key(state: &State, key: KeyId) -> Result<&Key, Refusal> {

@@ -23,7 +23,7 @@ use strongroom_domain::{
     charter::Role,
     key::ActiveKey,
     transfer::{Move, MoveRequested, Transfer, TransferRequest},
-    wallet::{AddressDerived, Funds, Holding, Wallet},
+    wallet::{AddressDerived, Funds, ActiveWallet, Wallet},
 };
 
 mod choice;
@@ -67,7 +67,7 @@ impl Job for Moves {
 
     fn items(&self) -> Vec<WalletId> {
         let is_item = |state: &State, id: WalletId, wallet: &Wallet| {
-            wallet.holding().is_ok_and(|holding| {
+            wallet.active().is_ok_and(|holding| {
                 may_move(state, holding) || tiers::is_out_of_range(state, id, holding)
             })
         };
@@ -164,7 +164,7 @@ struct StepInput<'a> {
     state: &'a State,
     wallet: WalletId,
     /// What the wallet has.
-    holding: &'a Holding,
+    holding: &'a ActiveWallet,
     /// `None` until the network's fees are known.
     fee: Option<Fee<'a>>,
     /// The id of the next move, unless it brings gas.
@@ -182,13 +182,13 @@ enum Step {
     Execute(Box<Command>),
 }
 
-fn key_of<'a>(state: &'a State, holding: &Holding) -> Result<&'a ActiveKey, Refusal> {
+fn key_of<'a>(state: &'a State, holding: &ActiveWallet) -> Result<&'a ActiveKey, Refusal> {
     lookup::key(state, holding.key)?.existing()
 }
 
 /// Whether a wallet may have something to move: it was given up, has too many UTXOs, or has funds at clients'
 /// addresses.
-fn may_move(state: &State, holding: &Holding) -> bool {
+fn may_move(state: &State, holding: &ActiveWallet) -> bool {
     let has_funds_to_move = || match &holding.funds {
         Funds::Coins(coins) => {
             key_of(state, holding).is_ok_and(|key| has_too_many_coins(holding, coins, key))
@@ -289,7 +289,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
 }
 
 /// Whether a wallet has nothing to move, whatever that costs.
-fn is_empty(from: &Holding) -> bool {
+fn is_empty(from: &ActiveWallet) -> bool {
     match &from.funds {
         Funds::Coins(coins) => coins.free.is_empty(),
         Funds::Balance(balance) => balance.moves() == 0,
@@ -297,7 +297,7 @@ fn is_empty(from: &Holding) -> bool {
 }
 
 /// Whether everything in a wallet that was given up is worth too little for a move.
-fn is_left_behind(from: &Holding, tokens: &Tokens) -> bool {
+fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
     let mut assets = from.tokens().into_iter().chain([from.network.native_asset()]);
     assets.all(|asset| from.left_behind(asset, tokens).is_some())
 }
@@ -337,7 +337,7 @@ fn too_expensive(limits: &MoveLimits) -> Step {
 
 /// Waits with an alarm, because tokens can't pay for their own move, and the address `at` lacks the network's native
 /// asset for that.
-fn needs_coins(from: &Holding, fee: Amount, at: AddressPath) -> Step {
+fn needs_coins(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
     let fee = Tokens::default().quantity(fee, from.network.native_asset());
     let address = address_text(from, at);
     let reason = format!("tokens wait to be moved, and {address} lacks the {fee} that this costs");
@@ -349,7 +349,7 @@ fn needs_coins(from: &Holding, fee: Amount, at: AddressPath) -> Step {
     Step::Wait(Wait::new(reason).alarm(Role::Initiator, action))
 }
 
-fn address_text(from: &Holding, at: AddressPath) -> String {
+fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
     from.address_at(at).map(|(address, _)| address.to_string()).unwrap_or_default()
 }
 
@@ -368,7 +368,7 @@ struct Pending {
 }
 
 impl Pending {
-    fn of(state: &State, wallet: WalletId, from: &Holding) -> Self {
+    fn of(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
         let mut pending = Self { moving: BTreeSet::new(), approved: false, any: false };
         // If a move brings gas, this is the address that gets it, otherwise the one that pays.
         let address = |request: &TransferRequest, internal: &Move| {
@@ -392,10 +392,10 @@ const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Waits. Raises an alarm if the account that pays the fees, or the address that pays for gas, has less than a day's
 /// upkeep may cost.
-fn wait_with_gas_alarm(state: &State, from: &Holding, limits: &MoveLimits, wait: Wait) -> Step {
+fn wait_with_gas_alarm(state: &State, from: &ActiveWallet, limits: &MoveLimits, wait: Wait) -> Step {
     let native = from.network.native_asset();
-    let claim = state.accounts.get(&limits.account).and_then(|account| account.claim().ok());
-    let in_account = claim.map_or(Amount::ZERO, strongroom_domain::account::Claim::available);
+    let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let in_account = claim.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
     let free = from.funds.free(native);
     let low = if limits.rotation.is_some() {
         None
@@ -444,7 +444,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
 /// to the same account as that of the wallet that was given up.
 fn derive_address(
     state: &State,
-    from: &Holding,
+    from: &ActiveWallet,
     wallet: WalletId,
     path: AddressPath,
 ) -> Result<Step, Refusal> {

@@ -304,7 +304,7 @@ impl Epochs {
     async fn sign_one(&self, epoch: u32, wallet: WalletId) -> Result<(), Stop> {
         let loaded = self.proofs.bus.read(|state| {
             let open = state.reserves.current(epoch).ok()?;
-            let holding = state.wallets.get(&wallet)?.holding().ok()?;
+            let holding = state.wallets.get(&wallet)?.active().ok()?;
             let log = state.charter.in_force().ok()?.log;
             let text = statement::reserve_proof(log, open, wallet)?;
             Some((holding.network, state.keys.get(&holding.key)?.active().cloned(), text))

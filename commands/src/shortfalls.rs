@@ -32,7 +32,7 @@ impl Job for Shortfalls {
 
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {
         let owed = self.0.read(|state| {
-            let claim = state.accounts.get(state.owing.get(id)?)?.claim().ok()?;
+            let claim = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
             Some((claim.client, state.tokens().quantity(claim.shortfall, claim.asset)))
         });
         let Some((client, quantity)) = owed else { return Ok(Next::Done) };

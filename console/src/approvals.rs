@@ -104,7 +104,7 @@ pub(super) fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice
 /// The scopes of the freezes that would stop a withdrawal or a booking. Empty for other proposals.
 fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
     let owner = |account: &AccountId| -> Option<ClientId> {
-        Some(ledger.accounts.get(account)?.claim().ok()?.client)
+        Some(ledger.accounts.get(account)?.active().ok()?.client)
     };
     let mut scopes = Vec::new();
     if let Subject::Transfer(ProposedTransfer { intent, .. }) = subject {

@@ -179,7 +179,7 @@ async fn address_block(
 
 fn is_given_up(context: &PageContext, wallet: WalletId) -> bool {
     context.state(|state| {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         holding.is_none_or(|holding| holding.rotation.is_some())
     })
 }
@@ -196,7 +196,7 @@ fn wallet_options(
     context.state(|state| {
         let mut wallets = Vec::new();
         for (id, wallet) in &state.wallets {
-            let Ok(holding) = wallet.holding() else { continue };
+            let Ok(holding) = wallet.active() else { continue };
             // A wallet with a single address always names the same path.
             let has_free_address = next_path(state, *id, Branch::Deposit)
                 .is_ok_and(|path| holding.addresses.at(path).is_none());

@@ -218,7 +218,7 @@ impl PageContext {
             return BTreeSet::new();
         }
         self.state(|state| {
-            let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+            let holdings = state.wallets.values().filter_map(|wallet| wallet.active().ok());
             holdings.map(|holding| holding.network.native_asset()).collect()
         })
     }

@@ -74,7 +74,7 @@ impl<'a> FinalTransaction<'a> {
         let attempts = transfer.attempts()?;
         let request = &attempts.request;
         let Intent { transfer: id, account, wallet, asset, amount, fee_cap, .. } = request.intent;
-        let coins = wallets.get(&wallet)?.holding().ok()?.funds.coins().ok()?.reserved.get(&id)?;
+        let coins = wallets.get(&wallet)?.active().ok()?.funds.coins().ok()?.reserved.get(&id)?;
         let add = |sum: Amount, coin: &Coin| sum.checked_add(coin.amount);
         let mut reserved = tokens_in(coins.values());
         reserved
@@ -189,7 +189,7 @@ impl Cancellations {
 /// accounts needn't pay from it.
 fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
-        let holding = state.holding(wallet).ok();
+        let holding = state.active_wallet(wallet).ok();
         let key = holding.and_then(|holding| state.key(holding.key).existing().ok());
         key.is_some_and(|key| key.retired)
     };
@@ -238,7 +238,7 @@ pub(crate) fn check_booking(
     amount: Amount,
 ) -> Result<(), Refusal> {
     // Held money doesn't count, because its payment may have been signed with other outputs before the cancellation.
-    let available = state.claim(account)?.available();
+    let available = state.active_account(account)?.available();
     let outputs = to_spend_first(state, account);
     let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
     let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();

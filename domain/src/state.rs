@@ -9,7 +9,7 @@ use crate::{
     ClientId, Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network,
     PaymentRequest, PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream,
     Timestamp, Tokens, TransferId, WalletId,
-    account::{Account, AccountEvent, Claim, ClaimTotals},
+    account::{Account, AccountEvent, ActiveAccount, AccountTotals},
     call::Allowance,
     charter::Charter,
     clearance::{About, Clearance},
@@ -34,7 +34,7 @@ use crate::{
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
-    wallet::{Holding, Tier, Wallet, WalletEvent},
+    wallet::{ActiveWallet, Tier, Wallet, WalletEvent},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,7 +67,7 @@ pub struct State {
     #[serde(deserialize_with = "packed")]
     pub accounts: BTreeMap<AccountId, Account>,
     /// What all accounts have together, by asset. Items count with their collection.
-    pub claimed: BTreeMap<Asset, ClaimTotals>,
+    pub claimed: BTreeMap<Asset, AccountTotals>,
     /// The accounts whose clients owe us something, so that nobody has to search for them.
     pub owing: BTreeSet<AccountId>,
     /// The number of accounts of each client, so that nobody has to count them.
@@ -310,17 +310,17 @@ impl State {
     }
 
     /// Refuses if there is no such account.
-    pub(crate) fn claim(&self, id: AccountId) -> Result<&Claim, Refusal> {
-        self.accounts.get(&id).unwrap_or(&Account::UNKNOWN).claim()
+    pub(crate) fn active_account(&self, id: AccountId) -> Result<&ActiveAccount, Refusal> {
+        self.accounts.get(&id).unwrap_or(&Account::UNKNOWN).active()
     }
 
     /// Refuses if there is no such wallet.
-    pub(crate) fn holding(&self, id: WalletId) -> Result<&Holding, Refusal> {
-        self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).holding()
+    pub(crate) fn active_wallet(&self, id: WalletId) -> Result<&ActiveWallet, Refusal> {
+        self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).active()
     }
 
-    pub(crate) fn holdings(&self) -> impl Iterator<Item = (WalletId, &Holding)> {
-        self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.holding().ok()?)))
+    pub(crate) fn holdings(&self) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
+        self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.active().ok()?)))
     }
 
     pub(crate) fn key(&self, id: KeyId) -> &Key {
@@ -354,12 +354,12 @@ impl State {
     pub fn items_of(&self, client: ClientId) -> impl Iterator<Item = Asset> {
         let ids = (client, AccountId(Uuid::nil()))..=(client, AccountId(Uuid::max()));
         let accounts = self.item_accounts.range(ids);
-        accounts.filter_map(|(_, id)| Some(self.accounts.get(id)?.claim().ok()?.asset))
+        accounts.filter_map(|(_, id)| Some(self.accounts.get(id)?.active().ok()?.asset))
     }
 
     /// The network of a wallet. `None` if there is no such wallet.
     pub fn network_of(&self, wallet: WalletId) -> Option<Network> {
-        Some(self.holding(wallet).ok()?.network)
+        Some(self.active_wallet(wallet).ok()?.network)
     }
 
     /// Whether one of our wallets on this network has the address.
@@ -372,7 +372,7 @@ impl State {
     /// The longest time in seconds for which people may be asked about a transfer from this wallet.
     pub fn transfer_lifetime_s(&self, wallet: WalletId) -> Result<u64, Refusal> {
         // Unknown wallets are refused elsewhere.
-        let tier = self.holding(wallet).map_or(Tier::Hot, |holding| holding.tier);
+        let tier = self.active_wallet(wallet).map_or(Tier::Hot, |holding| holding.tier);
         Ok(self.policy()?.transfer_lifetime_s(tier))
     }
 
@@ -393,12 +393,12 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let account = self.accounts.entry(id).or_default();
-        let claimed_before = ClaimTotals::of(account);
-        let total_before = account.claim().ok().map(|claim| claim.total);
+        let claimed_before = AccountTotals::of(account);
+        let total_before = account.active().ok().map(|claim| claim.total);
         account.evolve(event, time)?;
-        let Ok(claim) = account.claim() else { return Ok(()) };
+        let Ok(claim) = account.active() else { return Ok(()) };
         let sums = self.claimed.entry(claim.asset.without_item()).or_default();
-        sums.replace(claimed_before, ClaimTotals::of(account));
+        sums.replace(claimed_before, AccountTotals::of(account));
         self.reserves.record_claim(id, total_before, claim);
         let is_new = total_before.is_none();
         if is_new {
@@ -640,9 +640,9 @@ impl State {
 
     /// Keeps with a confirmed payment what was reserved for it, so that a reorganisation can be undone.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
-        let holding = self.holding(request.intent.wallet).ok();
+        let holding = self.active_wallet(request.intent.wallet).ok();
         let spent = holding.and_then(|holding| holding.funds.reserved_for(id));
-        let hold = |account| Some((account, *self.claim(account).ok()?.holds.get(&id)?));
+        let hold = |account| Some((account, *self.active_account(account).ok()?.holds.get(&id)?));
         let holds = request.intent.payers().into_iter().filter_map(hold).collect();
         if let Some(transfer) = self.transfers.get_mut(&id) {
             transfer.record_spent(spent, holds);

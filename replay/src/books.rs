@@ -70,7 +70,7 @@ impl Books {
             | AccountEvent::NameRequested(_) => return Ok(()),
         };
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
-        let claim = state.accounts.get(&id).and_then(|account| account.claim().ok());
+        let claim = state.accounts.get(&id).and_then(|account| account.active().ok());
         let Some(claim) = claim else {
             return Err(unbalanced(format!("account {id} moves money, but doesn't exist")));
         };
@@ -183,7 +183,7 @@ impl Books {
 /// Whether an account can hold an asset. Wallets hold every asset of their network, but fees are
 /// never paid in tokens.
 fn can_hold(state: &State, account: LedgerAccount, asset: Asset) -> bool {
-    let claim = |id| state.accounts.get(&id).and_then(|account| account.claim().ok());
+    let claim = |id| state.accounts.get(&id).and_then(|account| account.active().ok());
     let network = |id| state.network_of(id);
     match account {
         LedgerAccount::Client(id) | LedgerAccount::Shortfall(id) => {

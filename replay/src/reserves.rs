@@ -101,7 +101,7 @@ impl WalletFindings {
 /// so many have seen what it holds. `None` if it demands none, or if another epoch is open.
 fn demanded_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
     let policy = &state.charter.in_force().ok()?.policy;
-    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let holding = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
     let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, holding, held.asset));
     counts.max().filter(|count| *count > 0)
@@ -348,7 +348,7 @@ fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Findin
 fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<(), Finding> {
     let mut unmatched = balances.clone();
     for (wallet, reserve) in &open.wallets {
-        let holding = state.wallets.get(wallet).and_then(|wallet| wallet.holding().ok());
+        let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
         for HeldAsset { asset, chain, .. } in &reserve.assets {
             let addresses = holding.into_iter().flat_map(|holding| holding.addresses.keys());
             let mut own_balances =
@@ -387,7 +387,7 @@ fn find_gaps(state: &State, counted: &Counted) -> Vec<WalletGap> {
     let Ok(open) = state.reserves.current(counted.epoch) else { return gaps };
     let counted_wallets = open.wallets.iter().filter(|(id, _)| counted.wallets.contains_key(*id));
     for (id, reserve) in counted_wallets {
-        let holding = state.wallets.get(id).and_then(|wallet| wallet.holding().ok());
+        let holding = state.wallets.get(id).and_then(|wallet| wallet.active().ok());
         let Some(holding) = holding else { continue };
         for held in reserve.assets.iter().filter(|held| !held.held().is_zero()) {
             let HeldAsset { asset, chain, missing, ledger: _ } = *held;

@@ -121,7 +121,7 @@ const LEFT_BEHIND: Added = Added {
 
 /// The amounts that stay in a wallet after its rotation. `None` if the wallet has no successor.
 fn left_behind(state: &State, wallet: WalletId) -> Option<Sums> {
-    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let holding = state.wallets.get(&wallet)?.active().ok()?;
     holding.rotation.as_ref()?;
     let tokens = state.tokens();
     let native = holding.network.native_asset();

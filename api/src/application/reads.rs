@@ -235,6 +235,6 @@ impl Application {
     }
 
     pub(super) fn client_of(&self, account: AccountId) -> Option<ClientId> {
-        self.bus().read(|state| Some(state.accounts.get(&account)?.claim().ok()?.client))
+        self.bus().read(|state| Some(state.accounts.get(&account)?.active().ok()?.client))
     }
 }

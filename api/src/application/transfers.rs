@@ -345,7 +345,7 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
     }
     let charter = state.charter.in_force().ok();
     let upkeep = charter.and_then(|charter| charter.policy.upkeep.get(&asset.network()));
-    let holding = state.wallets.get(wallet).and_then(|wallet| wallet.holding().ok());
+    let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
     let owner = holding.and_then(|holding| {
         let (_, owner) = holding.address_at(AddressPath::OWN)?;
         owner

@@ -292,7 +292,7 @@ impl Application {
         let Some(row) = rows.first() else { return Ok(None) };
         let address: Address = self.stop_if_corrupt(row.read("address"))?;
         Ok(self.bus().read(|state| {
-            let holding = state.wallets.get(&wallet)?.holding().ok()?;
+            let holding = state.wallets.get(&wallet)?.active().ok()?;
             Some(holding.addresses.get(&address)?.path)
         }))
     }
@@ -316,7 +316,7 @@ impl Application {
     ) -> Result<(Address, AddressPath, String), Failure> {
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
         let (network, path, id, key) = self.bus().read(|state| {
-            let holding = state.wallets.get(&wallet).ok_or_else(missing)?.holding()?;
+            let holding = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
             // Checked before the key, because this refusal names the successor, which must be used instead.
             holding.check_not_rotated()?;
             let active = state.keys.get(&holding.key).ok_or_else(missing)?.active()?.clone();

@@ -33,7 +33,7 @@ impl AddressIndex {
     /// Adds the addresses that were derived since the last call.
     pub fn refresh(&mut self, state: &State) {
         for (id, wallet) in &state.wallets {
-            let Ok(holding) = wallet.holding() else { continue };
+            let Ok(holding) = wallet.active() else { continue };
             if holding.network != self.network {
                 continue;
             }

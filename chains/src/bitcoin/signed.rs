@@ -14,7 +14,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     Address, Amount, Branch, Bytes, Txid,
-    wallet::{Coin, Holding, OutPoint},
+    wallet::{Coin, ActiveWallet, OutPoint},
 };
 
 /// The inputs and outputs of a signed transaction.
@@ -48,7 +48,7 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
 }
 
 /// The outputs to the wallet's change address.
-pub(super) fn change(holding: &Holding, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
+pub(super) fn change(holding: &ActiveWallet, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
     let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = holding.addresses.get(&address?)?.path;

@@ -277,7 +277,7 @@ fn planned(
     let payer = Payer {
         key: withdrawal.key.clone(),
         tier,
-        funds: wallet.holding().unwrap().funds.clone(),
+        funds: wallet.active().unwrap().funds.clone(),
         total: Sums::new(),
         tokens: withdrawal.tokens.clone(),
         spend_next: BTreeSet::new(),

@@ -33,7 +33,7 @@ use strongroom_domain::{
         ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
-        Balance, Coin, Coins, DerivedAddress, Funds, Holding, OutPoint, Reservation, SingleUse,
+        Balance, Coin, Coins, DerivedAddress, Funds, ActiveWallet, OutPoint, Reservation, SingleUse,
         Tier,
     },
 };
@@ -61,7 +61,7 @@ fn id<T: FromStr<Err: Debug>>() -> T {
 
 /// A wallet, and an approved payment without an attempt.
 pub(crate) struct ApprovedWithdrawal {
-    pub(crate) holding: Holding,
+    pub(crate) holding: ActiveWallet,
     pub(crate) key: ActiveKey,
     transfer: Transfer,
     pub(crate) intent: Intent,
@@ -146,7 +146,7 @@ impl ApprovedWithdrawal {
             (key_address(&key, network, path).unwrap(), DerivedAddress { path, account: None })
         };
         let addresses = paths.into_iter().map(address).collect();
-        let holding = Holding {
+        let holding = ActiveWallet {
             network,
             key: key.plan.key,
             tier: Tier::Hot,
@@ -1076,7 +1076,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let outputs = withdrawal.record_payment().output;
     let destination = DerivedAddress { path: bitcoin::CHANGE, account: None };
     let addresses = [(withdrawal.intent.destination.clone(), destination)].into_iter().collect();
-    let holding = Holding { addresses, ..withdrawal.holding.clone() };
+    let holding = ActiveWallet { addresses, ..withdrawal.holding.clone() };
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal =

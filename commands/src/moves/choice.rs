@@ -10,7 +10,7 @@ use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, MoveLimits, Tokens,
     key::{ActiveKey, Custody},
     max_move_cost,
-    wallet::{Balance, ChainAccount, Coin, Coins, Funds, Holding, OutPoint},
+    wallet::{Balance, ChainAccount, Coin, Coins, Funds, ActiveWallet, OutPoint},
 };
 
 /// Returns what a move of an asset with this many inputs costs now. `None` on overflow.
@@ -54,7 +54,7 @@ pub(super) struct GasReceiver {
 
 /// Everything that decides a wallet's next move.
 pub(super) struct Choosing<'a> {
-    pub(super) holding: &'a Holding,
+    pub(super) holding: &'a ActiveWallet,
     pub(super) key: &'a ActiveKey,
     pub(super) tokens: &'a Tokens,
     pub(super) limits: &'a MoveLimits,
@@ -70,13 +70,13 @@ pub(super) struct Choosing<'a> {
 pub(super) const MAX_CANDIDATES: usize = 1_000;
 
 /// The maximum number of UTXOs that one move spends.
-pub(super) fn max_coins(holding: &Holding, key: &ActiveKey) -> usize {
+pub(super) fn max_coins(holding: &ActiveWallet, key: &ActiveKey) -> usize {
     planner(holding.network).map_or(1, |planner| planner.max_sweep_inputs(key))
 }
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
 /// cosigners' wallets, because people would have to sign for joining UTXOs.
-pub(super) fn has_too_many_coins(holding: &Holding, coins: &Coins, key: &ActiveKey) -> bool {
+pub(super) fn has_too_many_coins(holding: &ActiveWallet, coins: &Coins, key: &ActiveKey) -> bool {
     key.plan.protocol.custody() != Custody::Cosigners && coins.free.len() > max_coins(holding, key)
 }
 

@@ -16,16 +16,16 @@ use strongroom_domain::{
     charter::Role,
     is_being_refilled, is_excess_moving, max_move_cost,
     policy::{Demand, WalletCeiling},
-    wallet::{Coin, Funds, Holding, OutPoint},
+    wallet::{Coin, Funds, ActiveWallet, OutPoint},
 };
 
 /// Whether a wallet has too much or too little of anything.
-pub(super) fn is_out_of_range(state: &State, wallet: WalletId, holding: &Holding) -> bool {
+pub(super) fn is_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> bool {
     !assets_out_of_range(state, wallet, holding).is_empty()
 }
 
 /// Returns the assets of which a wallet has too much or too little.
-fn assets_out_of_range(state: &State, wallet: WalletId, holding: &Holding) -> BTreeSet<Asset> {
+fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> BTreeSet<Asset> {
     let Ok(charter) = state.charter.in_force() else { return BTreeSet::new() };
     // A wallet on our own Lightning node has a ceiling only to limit what the node may get.
     if holding.network.has_own_node() {

@@ -27,7 +27,7 @@ pub struct Coverage {
 impl Coverage {
     /// Combines the log's open differences with the last comparisons. `last` is `None` if reconciliation is off.
     pub fn new(state: &State, last: Option<&LastComparison>, now: Timestamp) -> Self {
-        let wallets = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+        let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         let in_use = wallets.filter(|wallet| !wallet.addresses.is_empty());
         let networks: BTreeSet<_> = in_use.map(|wallet| wallet.network).collect();
         let comparison = |network| last?.of(network).filter(|compared| compared.block.is_some());

@@ -34,7 +34,7 @@ use std::{
 use strongroom_domain::{
     Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp, Tokens,
     WalletId,
-    account::ClaimTotals,
+    account::AccountTotals,
     charter::Role,
     deposit::BlockRef,
     policy::Label,
@@ -540,7 +540,7 @@ pub fn counters(state: &State) -> BTreeMap<String, Amount> {
     let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
     let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
     counters.insert("proposals-open".to_owned(), size(open));
-    for (asset, ClaimTotals { total, pending, shortfall }) in &state.claimed {
+    for (asset, AccountTotals { total, pending, shortfall }) in &state.claimed {
         let asset = asset.to_string().replace('/', "-");
         for (name, amount) in [("claimed", total), ("held", pending), ("owed", shortfall)] {
             counters.insert(format!("{name}-{asset}"), *amount);

@@ -27,7 +27,7 @@ pub(super) struct Gathering {
 /// cap is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
 fn suits_batch(state: &State, id: TransferId, quote: &Quote) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
-    let holding = state.wallets.get(&intent.wallet)?.holding().ok()?;
+    let holding = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&holding.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
     let min_amount = planner.least_payment(intent.asset, &intent.destination).ok()?;

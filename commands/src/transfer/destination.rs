@@ -92,7 +92,7 @@ pub async fn default_fee_cap(
     let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
     transfer.intent.fee_cap = left_in_wallet.map_or(max_cap, |left| left.min(max_cap));
     let available =
-        bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.claim().ok()?.available()));
+        bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.active().ok()?.available()));
     let left_in_account = available.and_then(|available| left_for_fee(intent, available));
     let mut left_for_cap = left_in_wallet.into_iter().chain(left_in_account).min();
     if bus.read(|state| lacks_grant(state, intent)) {
@@ -123,7 +123,7 @@ fn with_highest_cap(
     now: Timestamp,
 ) -> Option<TransferRequest> {
     let policy = &state.charter.in_force().ok()?.policy;
-    let client = state.accounts.get(&intent.account)?.claim().ok()?.client;
+    let client = state.accounts.get(&intent.account)?.active().ok()?.client;
     let decision = judge(state, policy, intent, (maker, client, now, None)).ok()?;
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
@@ -150,7 +150,7 @@ fn with_highest_cap(
 }
 
 fn funds<'a>(state: &'a State, intent: &Intent) -> Option<&'a Funds> {
-    Some(&state.wallets.get(&intent.wallet)?.holding().ok()?.funds)
+    Some(&state.wallets.get(&intent.wallet)?.active().ok()?.funds)
 }
 
 /// Returns what the payment leaves of a balance in native coins. `None` if the amount includes the fee, or is more than

@@ -19,11 +19,11 @@ mod tests;
 
 /// `None` until the account is opened.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Account(Option<Claim>);
+pub struct Account(Option<ActiveAccount>);
 
 /// An open account. Also has the fields of its [`Restrictions`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Claim {
+pub struct ActiveAccount {
     pub client: ClientId,
     pub asset: Asset,
     /// What we owe the client, including holds: credits less debits.
@@ -53,7 +53,7 @@ static UNRESTRICTED: Restrictions = Restrictions {
     only_to: None,
 };
 
-impl Deref for Claim {
+impl Deref for ActiveAccount {
     type Target = Restrictions;
 
     fn deref(&self) -> &Restrictions {
@@ -140,13 +140,13 @@ fn overflow() -> Refusal {
 
 /// What several accounts have together.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ClaimTotals {
+pub struct AccountTotals {
     pub total: Amount,
     pub pending: Amount,
     pub shortfall: Amount,
 }
 
-impl ClaimTotals {
+impl AccountTotals {
     /// Nothing, if the account isn't open.
     pub(crate) fn of(account: &Account) -> Self {
         account.0.as_ref().map_or_else(Self::default, |claim| Self {
@@ -172,12 +172,12 @@ impl Account {
     pub(crate) const UNKNOWN: Self = Self(None);
 
     /// Refuses if there is no such account.
-    pub fn claim(&self) -> Result<&Claim, Refusal> {
+    pub fn active(&self) -> Result<&ActiveAccount, Refusal> {
         self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::AccountState, "there is no such account"))
     }
 }
 
-impl Claim {
+impl ActiveAccount {
     /// The sum of all holds.
     pub fn pending(&self) -> Amount {
         self.pending
@@ -401,45 +401,45 @@ impl Aggregate for Account {
                 ErrorCode::IdTaken.refuse("there is an account with this id already")
             }
             Command::Restrict(restricted) => {
-                self.claim()?;
+                self.active()?;
                 Ok(vec![restricted.into()])
             }
             Command::Credit { account, deposit, wallet, amount } => {
-                let claim = self.claim()?;
+                let claim = self.active()?;
                 let custody = LedgerAccount::Custody(wallet);
                 let entries = claim.credit(account, custody, amount, Purpose::Deposit)?;
                 Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
             }
             Command::Reverse { account, deposit, wallet, amount } => {
-                let claim = self.claim()?;
+                let claim = self.active()?;
                 let entries = claim.reverse(account, wallet, amount)?;
                 Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
             }
             Command::BookFrom { account, cause, amount } => {
-                let claim = self.claim()?;
+                let claim = self.active()?;
                 claim.check_available(amount, &format!("the booking takes {amount}"))?;
                 let client = LedgerAccount::Client(account);
                 let row = (client, LedgerAccount::Clearing, amount, Purpose::Booking);
                 Ok(vec![claim.posted(cause, journal_entries([row]))])
             }
             Command::BookTo { account, cause, amount } => {
-                let claim = self.claim()?;
+                let claim = self.active()?;
                 let entries =
                     claim.credit(account, LedgerAccount::Clearing, amount, Purpose::Booking)?;
                 Ok(vec![claim.posted(cause, entries)])
             }
             Command::PlaceHold { transfer, asset, amount } => {
-                self.claim()?.place_hold(transfer, asset, amount)
+                self.active()?.place_hold(transfer, asset, amount)
             }
-            Command::RaiseHold { transfer, amount } => self.claim()?.raise_hold(transfer, amount),
-            Command::PostHold(charge) => self.claim()?.post_hold(charge),
-            Command::Restore(charge) => self.claim()?.restore(charge),
+            Command::RaiseHold { transfer, amount } => self.active()?.raise_hold(transfer, amount),
+            Command::PostHold(charge) => self.active()?.post_hold(charge),
+            Command::Restore(charge) => self.active()?.restore(charge),
             Command::VoidHold { transfer } => {
-                self.claim()?.hold(transfer)?;
+                self.active()?.hold(transfer)?;
                 Ok(vec![HoldVoided { transfer }.into()])
             }
             Command::RequestName(requested) => {
-                self.claim()?;
+                self.active()?;
                 check_reason(&requested.reason)?;
                 Ok(vec![requested.into()])
             }
@@ -450,7 +450,7 @@ impl Aggregate for Account {
         let corrupt = |state| Corrupt { aggregate: Self::KIND, state, event: event.kind() };
         match (&mut self.0, event) {
             (None, &AccountEvent::Opened(Opened { client, asset })) => {
-                self.0 = Some(Claim { client, asset, total: Amount::ZERO, restrictions: None });
+                self.0 = Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
             }
             (None, _) => return Err(corrupt("unknown")),
             (Some(claim), _) => claim.evolve(event).ok_or_else(|| corrupt("open"))?,

@@ -115,8 +115,8 @@ fn a_posted_hold_takes_no_more_than_it_set_aside() {
         entries,
     }
     .into()]);
-    assert_eq!(after.claim().map(Claim::available), Ok(Amount::new(46)));
-    assert_eq!(after.claim().map(Claim::pending), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(ActiveAccount::available), Ok(Amount::new(46)));
+    assert_eq!(after.active().map(ActiveAccount::pending), Ok(Amount::ZERO));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn the_client_does_not_pay_what_the_institution_bears_of_a_fee() {
     ]);
     let posted = HoldPosted { asset: LTC, transfer, entries };
     let after = given::<Account>(history).when(post).then([posted.into()]);
-    assert_eq!(after.claim().map(Claim::available), Ok(Amount::new(90)));
+    assert_eq!(after.active().map(ActiveAccount::available), Ok(Amount::new(90)));
 }
 
 #[test]
@@ -161,8 +161,8 @@ fn a_payment_that_a_reorganisation_undid_is_held_again() {
     let undone = Posted { cause: Cause::Transfer(transfer(1)), asset: LTC, entries: reversal };
     let after =
         given::<Account>(history).when(restore).then([AccountEvent::from(undone), held(1, 55)]);
-    assert_eq!(after.claim().map(Claim::available), Ok(Amount::ZERO));
-    assert_eq!(after.claim().map(Claim::pending), Ok(Amount::new(100)));
+    assert_eq!(after.active().map(ActiveAccount::available), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(ActiveAccount::pending), Ok(Amount::new(100)));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_shortfall_stops_holds_until_a_deposit_covers_it() {
         (CUSTODY, SHORTFALL, 60, Purpose::ShortfallCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),
     ])]);
-    assert_eq!(after.claim().map(|claim| claim.shortfall), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(|claim| claim.shortfall), Ok(Amount::ZERO));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::{
     proposal::{Answers, Approved, Proposal, ProposedTransfer, Subject},
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, Transfer, TransferRequest},
     usage::Late,
-    wallet::Holding,
+    wallet::ActiveWallet,
 };
 use std::collections::BTreeSet;
 
@@ -22,9 +22,9 @@ pub struct Authorised<'log> {
     intent: &'log Intent,
     attempt: &'log AttemptAuthorised,
     wallet: WalletId,
-    holding: &'log Holding,
+    holding: &'log ActiveWallet,
     key: &'log ActiveKey,
-    receiver: Option<(&'log Holding, &'log ActiveKey)>,
+    receiver: Option<(&'log ActiveWallet, &'log ActiveKey)>,
     attempts: &'log Attempts,
     tokens: &'log Tokens,
     cancellation_cap: Amount,
@@ -59,7 +59,7 @@ impl<'log> Authorised<'log> {
 
     /// The wallet that must own the destination, and its key. `None` if the destination needn't be
     /// ours.
-    pub const fn receiver(&self) -> Option<(&'log Holding, &'log ActiveKey)> {
+    pub const fn receiver(&self) -> Option<(&'log ActiveWallet, &'log ActiveKey)> {
         self.receiver
     }
 
@@ -85,7 +85,7 @@ impl<'log> Authorised<'log> {
         self.wallet
     }
 
-    pub const fn holding(&self) -> &'log Holding {
+    pub const fn holding(&self) -> &'log ActiveWallet {
         self.holding
     }
 
@@ -100,7 +100,7 @@ fn check_attempt<'log>(
     state: &'log State,
     intent: &Intent,
     attempt: &AttemptAuthorised,
-) -> Result<(&'log Holding, &'log ActiveKey), Refusal> {
+) -> Result<(&'log ActiveWallet, &'log ActiveKey), Refusal> {
     decision::check_attempt(state, intent, attempt).map_err(|refusal| {
         if refusal.rule == ErrorCode::KeyState {
             Refusal::new(ErrorCode::SignerKey, refusal.reason)
@@ -294,10 +294,10 @@ fn current_demand(
 fn receiver<'log>(
     state: &'log State,
     attempts: &Attempts,
-) -> Result<Option<(&'log Holding, &'log ActiveKey)>, Refusal> {
+) -> Result<Option<(&'log ActiveWallet, &'log ActiveKey)>, Refusal> {
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
     let unknown = || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
-    let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
+    let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
     let key = state.keys.get(&holding.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {
         decision::check_receiver(state, holding)?;
@@ -340,7 +340,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let intent = &request.intent;
     let is_held = |(asset, needed): (&Asset, &Amount)| {
         let account = state.accounts.get(&intent.payer(*asset));
-        let claim = account.and_then(|account| account.claim().ok());
+        let claim = account.and_then(|account| account.active().ok());
         claim.and_then(|claim| claim.holds.get(&intent.transfer)) == Some(needed)
     };
     if request.held()?.iter().all(is_held) {

@@ -74,7 +74,7 @@ impl State {
         let transfer = self.transfers.get(&id).unwrap_or(&Transfer::Unknown);
         if id == allowance.grant {
             let holding =
-                self.wallets.get(&allowance.wallet).and_then(|wallet| wallet.holding().ok());
+                self.wallets.get(&allowance.wallet).and_then(|wallet| wallet.active().ok());
             if let Some(Ok(Spends::AccountNonce(nonce))) =
                 holding.map(|holding| holding.funds.spends(id))
             {

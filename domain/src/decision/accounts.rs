@@ -49,7 +49,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
 /// Checks that money which was withheld from a client goes where compliance officers said.
 pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
     for id in intent.payers() {
-        let only_to = &state.claim(id)?.only_to;
+        let only_to = &state.active_account(id)?.only_to;
         if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
             let reason = format!("the money in account {id} can only go to {to}");
             return ErrorCode::AccountRestricted.refuse(reason);
@@ -85,7 +85,7 @@ pub fn credited_account(
     owner: AccountId,
     asset: Asset,
 ) -> Result<AccountId, Refusal> {
-    let claim = state.claim(owner)?;
+    let claim = state.active_account(owner)?;
     Ok(if claim.asset == asset { owner } else { AccountId::of(claim.client, asset) })
 }
 

@@ -35,7 +35,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let transfer = state.transfer(id);
     let Transfer::Approved(request) = transfer else { return transfer.not_now() };
     let intent = &request.intent;
-    let holding = state.holding(intent.wallet)?;
+    let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
     let is_offline =
         |id| charter.signers.get(id).is_some_and(|signer| signer.link == Link::Offline);
@@ -95,7 +95,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
         return refuse("all members of a batch must be paid from the same wallet");
     }
     let change_path = AddressPath { branch: Branch::Change, index: 0 };
-    let Some((change, _)) = state.holding(first.wallet)?.address_at(change_path) else {
+    let Some((change, _)) = state.active_wallet(first.wallet)?.address_at(change_path) else {
         return ErrorCode::WalletState.refuse("the wallet has no change address yet");
     };
     let nobody = AccountId(Uuid::nil());

@@ -28,12 +28,12 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
 /// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's own address.
 /// So only its owner may call, or one client could claim another's reward.
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let claim = state.claim(intent.account)?;
+    let claim = state.active_account(intent.account)?;
     if claim.only_to.is_some() {
         return ErrorCode::AccountRestricted.refuse("withheld money can't be used for a call");
     }
-    if let Some((_, Some(owner))) = state.holding(intent.wallet)?.address_at(AddressPath::OWN)
-        && state.claim(owner)?.client == claim.client
+    if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OWN)
+        && state.active_account(owner)?.client == claim.client
     {
         return Ok(());
     }
@@ -65,7 +65,7 @@ pub fn allowance_move(
         }
         (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
     };
-    let network = state.holding(wallet)?.network;
+    let network = state.active_wallet(wallet)?.network;
     let limits = MoveLimits::of(state, wallet, now)?;
     let intent = Intent {
         transfer,

@@ -21,7 +21,7 @@ pub fn ceiling_of(
     id: WalletId,
     asset: Asset,
 ) -> Result<Option<WalletCeiling>, Refusal> {
-    let holding = state.holding(id)?;
+    let holding = state.active_wallet(id)?;
     let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset).copied() else {
         return Ok(None);
@@ -31,7 +31,7 @@ pub fn ceiling_of(
             format!("{asset} can't have a ceiling: tokens move with the coins of their UTXOs");
         return ErrorCode::WalletTier.refuse(reason);
     }
-    let colder = state.holding(ceiling.colder)?;
+    let colder = state.active_wallet(ceiling.colder)?;
     if colder.tier > holding.tier && colder.network == holding.network {
         return Ok(Some(ceiling));
     }
@@ -62,7 +62,7 @@ pub(super) fn check_excess(state: &State, requested: &MoveRequested) -> Result<(
     if is_excess_moving(state, intent.wallet, &ceiling) {
         return refuse("another move to the colder wallet is not over");
     }
-    let free = state.holding(intent.wallet)?.funds.free(intent.asset);
+    let free = state.active_wallet(intent.wallet)?.funds.free(intent.asset);
     let WalletCeiling { max, keep, .. } = ceiling;
     if free > max && free.checked_sub(intent.amount).is_some_and(|left| left >= keep) {
         return Ok(());
@@ -91,7 +91,7 @@ pub(super) fn refill(
     new_proposal: NewProposal,
     now: Timestamp,
 ) -> Decided {
-    let holding = state.holding(to)?;
+    let holding = state.active_wallet(to)?;
     holding.check_not_rotated()?;
     moves::check_receiver(state, holding)?;
     let ceiling = ceiling_of(state, to, intent.asset)?;

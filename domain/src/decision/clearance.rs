@@ -193,7 +193,7 @@ fn transfer_status(
         return Ok(ClearanceStatus::Clear);
     };
     let intent = &request.intent;
-    let is_withheld = state.claim(intent.account)?.only_to.is_some();
+    let is_withheld = state.active_account(intent.account)?.only_to.is_some();
     let check_client = || if is_withheld { Ok(()) } else { clients::check_active(state, client) };
     // Officers can name another address after the request.
     let result = check_listed(state, &intent.destination)
@@ -289,8 +289,8 @@ pub(super) fn arrived_deposit<'a>(
     state: &'a State,
     seen: &'a DepositSeen,
 ) -> Result<ArrivedDeposit<'a>, Refusal> {
-    let client = state.claim(seen.account)?.client;
-    let holding = state.holding(seen.wallet)?;
+    let client = state.active_account(seen.account)?.client;
+    let holding = state.active_wallet(seen.wallet)?;
     let policy = state.policy()?;
     let wallet_tier = holding.tier;
     let prices = &state.prices;

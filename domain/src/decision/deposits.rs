@@ -11,7 +11,7 @@ use super::{
 use crate::{
     DepositId, Network, Refusal, ErrorCode, State, Stream, account,
     deposit::{self, Deposit, DepositSeen, Origin},
-    wallet::{self, Coin, FundsReceived, FundsReversed, Holding, OutPoint},
+    wallet::{self, Coin, FundsReceived, FundsReversed, ActiveWallet, OutPoint},
 };
 
 /// Records a deposit that the server saw on its chain.
@@ -22,7 +22,7 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
     // admitted since. A quorum may have credited those as a difference. A hostile server could also
     // call a deposit undone, have its money credited as a difference, and then see it again.
-    let network = state.holding(seen.wallet)?.network;
+    let network = state.active_wallet(seen.wallet)?.network;
     let height = seen.block.height;
     if !state.has_deposit_in_block(id)
         && !network.funds().has_utxos()
@@ -51,7 +51,7 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
 /// The wallet keeps the original UTXO in that case, so the client would be credited with funds that no wallet gets.
 fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
     let Deposit::Reorganised(before) = state.deposit(id) else { return Ok(()) };
-    let coins = state.holding(before.wallet)?.funds.coins();
+    let coins = state.active_wallet(before.wallet)?.funds.coins();
     let (Ok(coins), Ok(utxo)) = (coins, outpoint(before)) else { return Ok(()) };
     let is_same = (before.wallet, &before.address, before.amount)
         == (seen.wallet, &seen.address, seen.amount);
@@ -66,7 +66,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 /// Records a deposit, and opens the client's account in its token if there is none. Only the server saw the
 /// deposit, so everything that the log knows about its address, account and asset is compared first.
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
-    let holding = state.holding(seen.wallet)?;
+    let holding = state.active_wallet(seen.wallet)?;
     if id != DepositId::of(holding.network, &seen.place) {
         let reason = "a deposit's id must be derived from its network and place";
         return ErrorCode::DepositState.refuse(reason);
@@ -101,7 +101,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
         return ErrorCode::InternalMove.refuse("it is an internal move, and nobody's deposit");
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
-        Some(owner) => open(state, seen.account, state.claim(owner)?.client, seen.asset)?,
+        Some(owner) => open(state, seen.account, state.active_account(owner)?.client, seen.asset)?,
         None => Events::default(),
     };
     Ok(opened.and(state.ask_deposit(id, deposit::Command::See(seen))?))
@@ -120,7 +120,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decide
     let seen = seen(state, id)?;
     let is_cleared = clearance::clears_deposit(state, id)?
         && observers::check_deposit_observed(state, id).is_ok();
-    let required = required_confirmations(state, state.holding(seen.wallet)?.network)?;
+    let required = required_confirmations(state, state.active_wallet(seen.wallet)?.network)?;
     let credit = deposit::Command::Credit { confirmations, required, is_cleared };
     let events = state.ask_deposit(id, credit)?;
     Ok(if is_cleared { events.and(credit_client(state, id, seen)?) } else { events })
@@ -129,7 +129,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decide
 /// Records and credits a deposit that a quorum agreed to. It was final when reconciliation found
 /// it.
 pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> Decided {
-    let network = state.holding(seen.wallet)?.network;
+    let network = state.active_wallet(seen.wallet)?.network;
     let id = DepositId::of(network, &seen.place);
     if state.deposits.contains_key(&id) {
         return ErrorCode::DepositState.refuse("there is such a deposit already");
@@ -160,7 +160,7 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> Decided {
 /// Returns what a wallet gets with a final deposit.
 pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Decided {
     let DepositSeen { wallet, asset, amount, .. } = *seen;
-    let holding = state.holding(wallet)?;
+    let holding = state.active_wallet(wallet)?;
     // A token's contract can report deposits that it lets nobody spend.
     if !asset.is_native() && state.reconciliation.lacks(wallet, asset) {
         let reason = format!(
@@ -215,7 +215,7 @@ pub(crate) fn uncredited_tokens<'a>(
 }
 
 /// The UTXO of a deposit of native coins, with the tokens that were seen in the same output.
-fn coin(state: &State, holding: &Holding, seen: &DepositSeen) -> Result<Coin, Refusal> {
+fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Coin, Refusal> {
     let tokens = tokens_beside(state, seen)?.into_iter();
     Ok(Coin {
         outpoint: outpoint(seen)?,
@@ -234,7 +234,7 @@ pub(super) fn reorganise(state: &State, id: DepositId) -> Decided {
     }
     let DepositSeen { account, wallet, asset, amount, .. } = *seen;
     own_node::check_reversal(state, seen)?;
-    let holding = state.holding(wallet)?;
+    let holding = state.active_wallet(wallet)?;
     let funds = if !holding.network.funds().has_utxos() {
         let path = balance_of(holding, &seen.address)?;
         let reversed = FundsReversed { deposit: id, path, asset, amount };

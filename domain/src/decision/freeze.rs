@@ -19,7 +19,7 @@ pub(super) fn set(state: &State, set: freeze::Set) -> Decided {
 /// frozen.
 fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
     match scope {
-        FreezeScope::Wallet(id) => state.holding(*id).map(drop),
+        FreezeScope::Wallet(id) => state.active_wallet(*id).map(drop),
         FreezeScope::Client(id) if state.account_holders.contains_key(id) => Ok(()),
         FreezeScope::Client(_) => ErrorCode::AccountState.refuse("this client has no account"),
         FreezeScope::Destination { .. } | FreezeScope::Everything => Ok(()),
@@ -35,7 +35,7 @@ pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
         return check_payers(state, intent);
     }
     for id in intent.payers() {
-        let claim = state.claim(id)?;
+        let claim = state.active_account(id)?;
         state.freezes.check(intent, claim.client)?;
     }
     Ok(())
@@ -43,7 +43,7 @@ pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
 
 /// Like [`check`], but ignores a freeze of the destination.
 fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let check_payer = |id| state.freezes.check_payer(intent.wallet, state.claim(id)?.client);
+    let check_payer = |id| state.freezes.check_payer(intent.wallet, state.active_account(id)?.client);
     intent.payers().into_iter().try_for_each(check_payer)
 }
 

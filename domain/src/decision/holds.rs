@@ -63,7 +63,7 @@ fn split(
 pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: Amount) -> Decided {
     let post = |id| {
         let hold =
-            state.claim(id)?.holds.get(&request.intent.transfer).copied().unwrap_or_default();
+            state.active_account(id)?.holds.get(&request.intent.transfer).copied().unwrap_or_default();
         state.ask_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
     };
     holders(state, &request.intent).into_iter().map(post).collect()

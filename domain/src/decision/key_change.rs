@@ -71,7 +71,7 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     if signers::check_trusted(state, &change.dropped).is_ok() {
         return Ok(());
     }
-    let holding = state.holding(wallet)?;
+    let holding = state.active_wallet(wallet)?;
     match policy.on_compromise(wallet, holding.tier, holding.network) {
         Some((rule, OnCompromise::Rotate)) => {
             let reason = format!(
@@ -88,7 +88,7 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
 fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let Some(wallet) = active.wallet else { return Ok(()) };
-    let tier = state.holding(wallet)?.tier;
+    let tier = state.active_wallet(wallet)?.tier;
     // Until the change is complete, the old holders can sign.
     let mut signers = active.all_signers();
     signers.extend(change.holders_after(active)?.into_values());

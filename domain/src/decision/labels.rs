@@ -24,10 +24,10 @@ pub(super) fn change(
 pub(crate) fn record(state: &State, changed: LabelChanged) -> Decided {
     match changed.labelled {
         Labelled::Wallet(id) => {
-            state.holding(id)?;
+            state.active_wallet(id)?;
         }
         Labelled::Account(id) => {
-            state.claim(id)?;
+            state.active_account(id)?;
         }
         Labelled::Signer(id) => {
             if !is_in_use(state, changed.labelled) {
@@ -66,7 +66,7 @@ pub fn check(state: &State, labelled: Labelled, label: &Label) -> Result<(), Ref
 
 fn is_in_use(state: &State, labelled: Labelled) -> bool {
     match labelled {
-        Labelled::Wallet(id) => state.holding(id).is_ok_and(|holding| holding.rotation.is_none()),
+        Labelled::Wallet(id) => state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none()),
         Labelled::Signer(id) => {
             state.charter.in_force().is_ok_and(|charter| charter.signers.contains_key(&id))
         }

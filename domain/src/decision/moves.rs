@@ -12,7 +12,7 @@ use crate::{
     policy::Upkeep,
     transfer::{self, ConfirmedPayment, Move, MoveRequested, TransferRequest},
     wallet::{
-        self, AssetBalance, Coin, DerivedAddress, Funds, FundsReceived, FundsReversed, Holding,
+        self, AssetBalance, Coin, DerivedAddress, Funds, FundsReceived, FundsReversed, ActiveWallet,
         OutPoint, Rotation, Spent, Swept, tokens_in,
     },
 };
@@ -42,7 +42,7 @@ pub struct MoveLimits {
 impl MoveLimits {
     /// Refuses a wallet whose moves nobody has agreed to.
     pub fn of(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
-        let holding = state.holding(id)?;
+        let holding = state.active_wallet(id)?;
         if let Some(approved) = &holding.rotation {
             let Rotation { successor, fees_from, fee_cap, fee_total, .. } = approved.rotation;
             return Ok(Self {
@@ -71,7 +71,7 @@ pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal
 /// Requests a move, which counts towards the budget of the day of `now`.
 pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> Decided {
     let MoveRequested { intent, internal } = requested;
-    let holding = state.holding(intent.wallet)?;
+    let holding = state.active_wallet(intent.wallet)?;
     let limits = MoveLimits::of(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
         return refuse("it must name the proposal that gave the wallet up, or none without one");
@@ -102,7 +102,7 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     } else {
         check_destination(state, holding, requested, &limits)?;
     }
-    let to = state.holding(internal.to)?;
+    let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
     let command = transfer::Command::Move(requested.clone().into());
     let events = state.ask_transfer(intent.transfer, command)?;
@@ -131,7 +131,7 @@ pub(super) fn check_budget(
 /// Checks that a move goes where the wallet's funds may go, and is worth it.
 fn check_destination(
     state: &State,
-    holding: &Holding,
+    holding: &ActiveWallet,
     requested: &MoveRequested,
     limits: &MoveLimits,
 ) -> Result<(), Refusal> {
@@ -148,7 +148,7 @@ fn check_destination(
 }
 
 /// Refuses to move anything to a wallet whose key is quarantined, because a thief may have it.
-pub(crate) fn check_receiver(state: &State, to: &Holding) -> Result<(), Refusal> {
+pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
         Refusal::new(ErrorCode::InternalMove, format!("the receiving wallet can't be used: {reason}"))
     };
@@ -179,7 +179,7 @@ fn gas_for(
 ) -> Result<Option<AddressPath>, Refusal> {
     let MoveRequested { intent, internal: Move { from, to, .. } } = requested;
     let nowhere = || refuse(format!("a move can't go to {}", intent.destination));
-    let derived = state.holding(*to)?.addresses.get(&intent.destination);
+    let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return nowhere() };
     let is_collected = *to == collecting_wallet;
     let stays = *to == intent.wallet;
@@ -199,7 +199,7 @@ fn gas_for(
 /// together stay within the cap and the budget, so that whoever steals the server can't spread much.
 fn check_gas(
     state: &State,
-    holding: &Holding,
+    holding: &ActiveWallet,
     intent: &Intent,
     address: AddressPath,
     limits: &MoveLimits,
@@ -241,7 +241,7 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
 }
 
 /// Checks that the move spends funds that are free.
-fn check_spent(holding: &Holding, requested: &MoveRequested) -> Result<(), Refusal> {
+fn check_spent(holding: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
     let MoveRequested { intent, internal: Move { from, utxos: outpoints, .. } } = requested;
     match &holding.funds {
         Funds::Coins(coins) => {
@@ -274,7 +274,7 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     let Some(internal) = &request.internal else { return Ok(()) };
     let intent = &request.intent;
     if internal.rotation.is_some() {
-        return state.holding(intent.wallet)?.rotation().map(drop);
+        return state.active_wallet(intent.wallet)?.rotation().map(drop);
     }
     if internal.to != intent.wallet {
         let ceiling = ceiling::ceiling_of(state, intent.wallet, intent.asset)?;
@@ -334,12 +334,12 @@ pub(super) fn arrive(
     let from = request.intent.wallet;
     // The tokens in the same UTXOs move along. Those of a refill return with its change.
     let tokens = if request.is_automatic() {
-        state.holding(from)?.funds.reserved_tokens(request.intent.transfer)
+        state.active_wallet(from)?.funds.reserved_tokens(request.intent.transfer)
     } else {
         Sums::new()
     };
     let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
-    let holding = state.holding(*to)?;
+    let holding = state.active_wallet(*to)?;
     let path = wallets::balance_of(holding, &request.intent.destination)?;
     let funds = if holding.network.funds().has_utxos() {
         wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
@@ -400,7 +400,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
         wallet::Command::RemoveCoin(outpoint)
     } else {
         let deposit = DepositId::of(network, outpoint.txid.as_str());
-        let path = wallets::balance_of(state.holding(*to)?, &request.intent.destination)?;
+        let path = wallets::balance_of(state.active_wallet(*to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };

@@ -98,7 +98,7 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
 /// beyond that. `None` while a deposit there waits for its confirmations, or a transfer is in doubt, because either could
 /// look like a surplus. This searches a week's deposits, which is rare enough.
 fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
-    let holding = state.holding(wallet).ok()?;
+    let holding = state.active_wallet(wallet).ok()?;
     let path = holding.addresses.get(address)?.path;
     if has_doubtful_transfer(state, wallet, address, path) {
         return None;
@@ -142,7 +142,7 @@ fn has_doubtful_transfer(
 /// Hashes the content together with the wallet's network and key, because a hostile server could show an observer a log
 /// in which the same ids mean something else.
 fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -> Option<Digest> {
-    let holding = state.holding(wallet).ok()?;
+    let holding = state.active_wallet(wallet).ok()?;
     let network = holding.network;
     let key = &state.key(holding.key).existing().ok()?.public_key;
     let policy = state.policy().ok()?;
@@ -162,7 +162,7 @@ fn unpaid_attempts(state: &State, fact: ChainFact) -> Option<&Attempts> {
 fn required(state: &State, fact: ChainFact) -> Option<u8> {
     let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {
-        let holding = state.holding(wallet).ok()?;
+        let holding = state.active_wallet(wallet).ok()?;
         Some(policy.observers_of_wallet(wallet, holding, asset))
     };
     // A false outcome of an internal transfer leaves a surplus in one of its two wallets, which a quorum could credit.

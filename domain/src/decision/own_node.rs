@@ -9,7 +9,7 @@ use crate::{
     deposit::DepositSeen,
     policy::{OwnNode, Upkeep},
     transfer::{ConfirmedPayment, MoveRequested, Transfer},
-    wallet::{Holding, OutPoint},
+    wallet::{ActiveWallet, OutPoint},
 };
 
 /// Leaves only the wallet's ceiling as a limit.
@@ -28,15 +28,15 @@ fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Re
 /// How much more the wallet's node may get for clients: up to its ceiling, and up to what the institution itself
 /// has.
 pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
-    let network = state.holding(id)?.network;
+    let network = state.active_wallet(id)?.network;
     let (upkeep, _) = node_rules(state, network)?;
-    let own = state.claim(upkeep.account)?.available();
+    let own = state.active_account(upkeep.account)?.available();
     room_up_to(state, id, own)
 }
 
 /// How much more the node may get until it has `limit`, or as much as the wallet's ceiling allows.
 fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
-    let holding = state.holding(id)?;
+    let holding = state.active_wallet(id)?;
     let asset = holding.network.native_asset();
     let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset) else {
@@ -115,7 +115,7 @@ pub(super) fn check_undo(state: &State, payment: &ConfirmedPayment) -> Result<()
 /// while the funds stay withdrawn, so a compromised server could invent the same amount again and again.
 pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     let DepositSeen { wallet, account, amount, .. } = *seen;
-    if !state.holding(wallet)?.network.has_own_node() || amount <= state.claim(account)?.available()
+    if !state.active_wallet(wallet)?.network.has_own_node() || amount <= state.active_account(account)?.available()
     {
         return Ok(());
     }
@@ -131,7 +131,7 @@ fn check_inflow(
     account: AccountId,
     amount: Amount,
 ) -> Result<(), Refusal> {
-    let network = state.holding(wallet)?.network;
+    let network = state.active_wallet(wallet)?.network;
     if !network.has_own_node() {
         return Ok(());
     }
@@ -196,7 +196,7 @@ fn check_covered(
     account: AccountId,
     outgoing: Amount,
 ) -> Result<(), Refusal> {
-    let available = state.claim(account)?.available();
+    let available = state.active_account(account)?.available();
     let must_keep = node_balance(state, network);
     if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
         return ErrorCode::OwnNode.refuse(format!(
@@ -223,7 +223,7 @@ fn room_for_refill(
 }
 
 /// The institution's wallets on this network. Normally one.
-fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId, &Holding)> {
+fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
     state.holdings().filter(move |(_, holding)| holding.network == network)
 }
 

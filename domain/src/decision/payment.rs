@@ -17,7 +17,7 @@ use crate::{
         self, Abstention, AttemptAuthorised, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
     },
-    wallet::{self, BalanceReserved, Coin, Holding, UtxosReserved},
+    wallet::{self, BalanceReserved, Coin, ActiveWallet, UtxosReserved},
 };
 use std::collections::BTreeSet;
 
@@ -53,8 +53,8 @@ pub(crate) fn check_attempt<'a>(
     state: &'a State,
     intent: &Intent,
     attempt: &AttemptAuthorised,
-) -> Result<(&'a Holding, &'a ActiveKey), Refusal> {
-    let holding = state.holding(intent.wallet)?;
+) -> Result<(&'a ActiveWallet, &'a ActiveKey), Refusal> {
+    let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
     if attempt.key != holding.key {
         let reason = format!("the wallet's key is {}, not {}", holding.key, attempt.key);
@@ -271,7 +271,7 @@ pub(super) fn fail(
 /// Frees what accounts and the wallet had reserved for a transfer that ends without a payment.
 pub(super) fn release(state: &State, intent: &Intent) -> Decided {
     let voided = holds::void(state, intent)?;
-    if !state.holding(intent.wallet)?.funds.is_reserved(intent.transfer) {
+    if !state.active_wallet(intent.wallet)?.funds.is_reserved(intent.transfer) {
         return Ok(voided);
     }
     let release = wallet::Command::Release { transfer: intent.transfer };

@@ -14,7 +14,7 @@ pub(super) fn find(state: &State, difference: DifferenceFound) -> Decided {
         return ErrorCode::RoleMissing.refuse(reason);
     }
     if let DifferenceKind::Balance { wallet, .. } = &difference.kind {
-        state.holding(*wallet)?;
+        state.active_wallet(*wallet)?;
     }
     ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Find(difference))
 }

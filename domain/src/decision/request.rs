@@ -31,7 +31,7 @@ pub(super) fn request(
 ) -> Decided {
     state.charter.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
     clearance::check_listed(state, &intent.destination)?;
-    let claim = state.claim(intent.account)?;
+    let claim = state.active_account(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
     // matter whether the client can be paid out.
     if claim.only_to.is_none() {
@@ -64,7 +64,7 @@ pub(super) fn record_request(
 ) -> Decided {
     let NewProposal { id: proposal, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
-    let client = state.claim(intent.account)?.client;
+    let client = state.active_account(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
         return ErrorCode::InternalMove.refuse("a refill can't call a contract");
@@ -151,7 +151,7 @@ pub(super) fn transfer_subject(
 /// Checks that the wallet may pay this. A rotated wallet pays only what its sweeps leave behind,
 /// because its successor pays everything else.
 fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
-    let holding = state.holding(intent.wallet)?;
+    let holding = state.active_wallet(intent.wallet)?;
     let left = holding.left_behind(intent.asset, &policy.tokens);
     if left.is_none_or(|left| intent.amount > left) {
         holding.check_not_rotated()?;
@@ -224,7 +224,7 @@ fn check_fees_from(
         }
         return ErrorCode::FeesFrom.refuse("native coins and their fee must come from the same account");
     }
-    let claim = state.claim(fees_from)?;
+    let claim = state.active_account(fees_from)?;
     if claim.asset != network.native_asset() {
         return ErrorCode::FeesFrom.refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
@@ -272,7 +272,7 @@ fn evaluate(
 ) -> Result<PolicyDecision, Refusal> {
     let JudgedRequest { intent, refills, maker, client, at, priced } = *judged;
     let charter = state.charter.in_force()?;
-    let wallet_tier = state.holding(intent.wallet)?.tier;
+    let wallet_tier = state.active_wallet(intent.wallet)?.tier;
     let groups = charter.groups();
     let facts = Facts {
         groups: &groups,

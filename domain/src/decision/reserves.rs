@@ -39,7 +39,7 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Decided {
 /// Records that a wallet's key has signed. The caller has verified the signature. Then the wallet
 /// counts, so observers must have seen what it holds.
 pub(super) fn prove(state: &State, proven: Proven) -> Decided {
-    let key = state.holding(proven.wallet)?.key;
+    let key = state.active_wallet(proven.wallet)?.key;
     state.key(key).active()?;
     observers::check(state, ChainFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
     record(state, Command::Prove(proven))

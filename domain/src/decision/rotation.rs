@@ -5,7 +5,7 @@ use crate::{ErrorCode, State, WalletId, key};
 
 /// Retires the key of a rotated wallet that holds nothing worth a sweep.
 pub(super) fn retire(state: &State, id: WalletId) -> Decided {
-    let holding = state.holding(id)?;
+    let holding = state.active_wallet(id)?;
     holding.rotation()?;
     let tokens = &state.policy()?.tokens;
     let mut assets = holding.tokens().into_iter().chain([holding.network.native_asset()]);

@@ -62,7 +62,7 @@ pub fn cancellation_cap(state: &State, attempts: &Attempts) -> Amount {
 /// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.
 pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     let Ok(request) = state.request(id) else { return Ok(()) };
-    let holding = state.holding(request.intent.wallet)?;
+    let holding = state.active_wallet(request.intent.wallet)?;
     if holding.funds.leaves_gap(id) {
         let reason =
             "later transfers wait for its account nonce, so cancel it on its chain instead";

@@ -5,7 +5,7 @@ use crate::{
     FundsModel, Network, Refusal, ErrorCode, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, CeremonyPlan, Protocol},
-    wallet::{Holders, Holding, Tier},
+    wallet::{Holders, ActiveWallet, Tier},
 };
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(super) fn check(
     signers: BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
     let holdings = state.holdings().map(|(_, holding)| holding);
-    let others: Vec<&Holding> =
+    let others: Vec<&ActiveWallet> =
         holdings.filter(|holding| holding.key != changed.plan.key).collect();
     // No wallet can be warmer than hot.
     if tier == Tier::Hot && others.iter().all(|holding| holding.tier == Tier::Hot) {

@@ -5,7 +5,7 @@ use crate::{
     Address, AddressPath, Branch, PersonId, Refusal, ErrorCode, SignatureKind, State, WalletId,
     charter::Role,
     key::{self, Custody, Protocol},
-    wallet::{self, AddressDerived, Created, DerivedAddress, Holding},
+    wallet::{self, AddressDerived, Created, DerivedAddress, ActiveWallet},
 };
 
 /// Returns the kind of signature that keys of this protocol make for networks, if any.
@@ -46,7 +46,7 @@ pub(super) fn create_wallet(
 
 /// Whether a wallet has only its key's own address. On networks with accounts, other addresses
 /// belong to child keys, and an HSM signs only with the key itself.
-fn has_one_address(state: &State, holding: &Holding) -> Result<bool, Refusal> {
+fn has_one_address(state: &State, holding: &ActiveWallet) -> Result<bool, Refusal> {
     let key = state.key(holding.key).existing()?;
     Ok(!holding.network.funds().has_utxos() && key.plan.protocol.custody() != Custody::Shares)
 }
@@ -54,7 +54,7 @@ fn has_one_address(state: &State, holding: &Holding) -> Result<bool, Refusal> {
 /// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
 /// same again.
 pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
-    let holding = state.holding(id)?;
+    let holding = state.active_wallet(id)?;
     let is_single = has_one_address(state, holding)?;
     Ok(AddressPath {
         branch,
@@ -63,9 +63,9 @@ pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressP
 }
 
 pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> Decided {
-    let holding = state.holding(id)?;
+    let holding = state.active_wallet(id)?;
     if let Some(owner) = derived.account {
-        let claim = state.claim(owner)?;
+        let claim = state.active_account(owner)?;
         if claim.asset != holding.network.native_asset() {
             let reason =
                 format!("the account is in {}, the wallet on {}", claim.asset, holding.network);
@@ -94,13 +94,13 @@ pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerive
     state.ask_wallet(id, wallet::Command::Derive(derived))
 }
 
-pub(super) fn path_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
+pub(super) fn path_of(holding: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     let unknown =
         || Refusal::new(ErrorCode::AddressState, format!("{address} is no address of the wallet"));
     Ok(holding.addresses.get(address).ok_or_else(unknown)?.path)
 }
 
 /// The address whose balance has what arrives at this one.
-pub(super) fn balance_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
+pub(super) fn balance_of(holding: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     if holding.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(holding, address) }
 }

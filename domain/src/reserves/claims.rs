@@ -77,7 +77,7 @@ impl Claims {
         let mut last_copied = None;
         for (id, account) in state.accounts.range((after, Bound::Unbounded)).take(limit) {
             last_copied = Some(*id);
-            let Ok(claim) = account.claim() else { continue };
+            let Ok(claim) = account.active() else { continue };
             let owed = epoch.changed.get(id).copied().unwrap_or(Some(claim.total));
             claims.extend(owed.map(|owed| (claim.asset, claim.client, owed)));
         }

@@ -16,7 +16,7 @@ pub use history::EpochClaims;
 use crate::{
     AccountId, Aggregate, Amount, Asset, Corrupt, Digest, Network, PersonId, Position, ProposalId,
     Refusal, ErrorCode, Sums, Timestamp, Tokens, WalletId,
-    account::Claim,
+    account::ActiveAccount,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
     wallet::Wallet,
@@ -163,7 +163,7 @@ impl Reserves {
         &mut self,
         account: AccountId,
         before: Option<Amount>,
-        claim: &Claim,
+        claim: &ActiveAccount,
     ) {
         if before == Some(claim.total) {
             return;
@@ -198,7 +198,7 @@ impl Reserves {
 impl Reserve {
     /// Returns `None` if the wallet holds nothing.
     fn of(wallet: &Wallet) -> Option<Self> {
-        let holding = wallet.holding().ok()?;
+        let holding = wallet.active().ok()?;
         let network = holding.network;
         let nothing = Amount::ZERO;
         let held = holding.funds.assets(network.native_asset()).into_iter();

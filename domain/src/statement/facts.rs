@@ -66,7 +66,7 @@ fn signed_by(Signed { machine, at, signature: _ }: &Signed) -> Message {
 /// harmless payment in a log of its own, and use the answer for another one with the same id.
 fn payment(state: &State, about: &About) -> Option<Message> {
     let client = |account: AccountId| {
-        state.claim(account).ok().map(|claim| claim.client).phrase().or("unknown")
+        state.active_account(account).ok().map(|claim| claim.client).phrase().or("unknown")
     };
     let message = match about {
         About::Transfer(id) => {

@@ -264,7 +264,7 @@ impl PolicyParts {
         upkeep: &BTreeMap<Network, Upkeep>,
     ) {
         for (network, Upkeep { account, cap, per_day, node }) in upkeep {
-            let claim = accounts.get(account).and_then(|account| account.claim().ok());
+            let claim = accounts.get(account).and_then(|account| account.active().ok());
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
                 "account {}{} can pay the fees of every client's tokens, and without approval {} \

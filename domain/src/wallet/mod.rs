@@ -29,11 +29,11 @@ mod tests;
 
 /// `None` until the wallet is created.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Wallet(Option<Holding>);
+pub struct Wallet(Option<ActiveWallet>);
 
 /// An open wallet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Holding {
+pub struct ActiveWallet {
     pub network: Network,
     pub key: KeyId,
     pub tier: Tier,
@@ -99,13 +99,13 @@ impl Wallet {
     pub(crate) const UNKNOWN: Self = Self(None);
 
     /// Refuses if there is no such wallet.
-    pub fn holding(&self) -> Result<&Holding, Refusal> {
+    pub fn active(&self) -> Result<&ActiveWallet, Refusal> {
         self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
     }
 
     /// Notes that a transfer brings gas to this address, if it does, so that no other one does for the same deposit.
     pub(crate) fn note_gas(&mut self, transfer: TransferId, to: &Address) {
-        let Some(Holding { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0 else {
+        let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0 else {
             return;
         };
         if let Some(derived) = addresses.get(to) {
@@ -117,14 +117,14 @@ impl Wallet {
 /// The successor of a rotated wallet, if the transfer pays the account's own address there. Then
 /// the money stays the same client's.
 pub fn paid_successor(wallets: &BTreeMap<WalletId, Wallet>, intent: &Intent) -> Option<WalletId> {
-    let from = wallets.get(&intent.wallet)?.holding().ok()?;
+    let from = wallets.get(&intent.wallet)?.active().ok()?;
     let successor = from.rotation.as_ref()?.rotation.successor;
-    let to = wallets.get(&successor)?.holding().ok()?;
+    let to = wallets.get(&successor)?.active().ok()?;
     let account = to.addresses.get(&intent.destination)?.account;
     (account == Some(intent.account)).then_some(successor)
 }
 
-impl Holding {
+impl ActiveWallet {
     /// The address at this path, and the account that gets deposits to it.
     pub fn address_at(&self, path: AddressPath) -> Option<(&Address, Option<AccountId>)> {
         let address = self.addresses.at(path)?;
@@ -248,24 +248,24 @@ impl Aggregate for Wallet {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
             Command::Create(_) => ErrorCode::IdTaken.refuse("there is a wallet with this id already"),
-            Command::Derive(derived) => self.holding()?.derive(derived),
-            Command::AddCoin(coin) => self.holding()?.funds.coins()?.add(coin),
-            Command::RemoveCoin(outpoint) => Ok(self.holding()?.funds.coins()?.remove(outpoint)),
-            Command::ReserveCoins(reserved) => self.holding()?.funds.coins()?.reserve(reserved),
-            Command::Receive(received) => self.holding()?.funds.balance()?.receive(received),
-            Command::Reverse(reversed) => self.holding()?.funds.balance()?.reverse(reversed),
-            Command::ReserveNonce(reserved) => self.holding()?.reserve(reserved),
-            Command::RaiseNonce(raised) => self.holding()?.funds.balance()?.raise(raised),
-            Command::Rotate(approved) => self.holding()?.rotate(approved),
+            Command::Derive(derived) => self.active()?.derive(derived),
+            Command::AddCoin(coin) => self.active()?.funds.coins()?.add(coin),
+            Command::RemoveCoin(outpoint) => Ok(self.active()?.funds.coins()?.remove(outpoint)),
+            Command::ReserveCoins(reserved) => self.active()?.funds.coins()?.reserve(reserved),
+            Command::Receive(received) => self.active()?.funds.balance()?.receive(received),
+            Command::Reverse(reversed) => self.active()?.funds.balance()?.reverse(reversed),
+            Command::ReserveNonce(reserved) => self.active()?.reserve(reserved),
+            Command::RaiseNonce(raised) => self.active()?.funds.balance()?.raise(raised),
+            Command::Rotate(approved) => self.active()?.rotate(approved),
             Command::Sweep(swept) => {
-                self.holding()?;
+                self.active()?;
                 Ok(vec![swept.into()])
             }
-            Command::Release { transfer } => self.holding()?.funds.release(transfer),
-            Command::Spend { transfer, spent } => self.holding()?.funds.spend(transfer, spent),
-            Command::SkipNonces(skipped) => Ok(self.holding()?.funds.balance()?.skip(skipped)),
-            Command::Lose { transfer, coins } => self.holding()?.funds.lose(transfer, &coins),
-            Command::Restore(restored) => self.holding()?.funds.restore(restored),
+            Command::Release { transfer } => self.active()?.funds.release(transfer),
+            Command::Spend { transfer, spent } => self.active()?.funds.spend(transfer, spent),
+            Command::SkipNonces(skipped) => Ok(self.active()?.funds.balance()?.skip(skipped)),
+            Command::Lose { transfer, coins } => self.active()?.funds.lose(transfer, &coins),
+            Command::Restore(restored) => self.active()?.funds.restore(restored),
         }
     }
 
@@ -274,7 +274,7 @@ impl Aggregate for Wallet {
         let corrupt = || Corrupt { aggregate: Self::KIND, state, event: event.kind() };
         match (&mut self.0, event) {
             (wallet @ None, WalletEvent::Created(created)) => {
-                *wallet = Some(Holding {
+                *wallet = Some(ActiveWallet {
                     network: created.network,
                     key: created.key,
                     tier: created.tier,

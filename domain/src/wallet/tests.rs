@@ -129,7 +129,7 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
     let wallet =
         given::<Wallet>(history).when(ask(elsewhere(2, 0, 50))).then([elsewhere(2, 0, 50).into()]);
     assert_eq!(left(&wallet), (60, 40, 1), "transfers spend what is at its own address");
-    let funds = &wallet.holding().expect("open").funds;
+    let funds = &wallet.active().expect("open").funds;
     assert_eq!(funds.total(ETH), Amount::new(150));
     assert!(!funds.leaves_gap(transfer(1)), "nobody waits for another address's nonce");
 }
@@ -223,7 +223,7 @@ fn a_released_nonce_is_taken_first() {
 
 /// What is free, what is reserved, and the next account nonce.
 fn left(wallet: &Wallet) -> (u128, u128, u64) {
-    let balance = wallet.holding().and_then(|holding| holding.funds.balance().cloned());
+    let balance = wallet.active().and_then(|holding| holding.funds.balance().cloned());
     let balance = balance.expect("a balance");
     let ether = balance.of(ETH);
     (ether.free().units(), ether.held().units(), balance.lowest_nonce())
@@ -328,7 +328,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
         .when(Command::ReserveNonce(reserved.clone()))
         .then([reserved.into()]);
     let free = |wallet: &Wallet| {
-        let balance = wallet.holding().expect("open").funds.balance().expect("a balance").clone();
+        let balance = wallet.active().expect("open").funds.balance().expect("a balance").clone();
         [balance.of(sol), balance.at(client).of(usdc)].map(|balance| balance.free().units())
     };
     assert_eq!(free(&wallet), [70, 0]);
@@ -362,7 +362,7 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let command = Command::Spend { transfer: transfer(1), spent };
     let wallet = given::<Wallet>(history).when(command).then([used.into()]);
     assert_eq!(left(&wallet), (70, 0, 1));
-    let tokens = wallet.holding().expect("open").funds.free(usdc);
+    let tokens = wallet.active().expect("open").funds.free(usdc);
     assert_eq!(tokens, Amount::ZERO);
 }
 
@@ -376,7 +376,7 @@ fn a_utxo_counts_with_each_of_its_assets() {
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
         wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");
     }
-    let holding = wallet.holding().expect("open");
+    let holding = wallet.active().expect("open");
     let free = [ada, usdx].map(|asset| holding.funds.free(asset));
     assert_eq!(free, [Amount::new(200), Amount::new(7)]);
     assert_eq!(holding.tokens(), [usdx].into());

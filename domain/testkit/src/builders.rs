@@ -13,7 +13,7 @@ use strongroom_domain::{
     signer::{ProgramReport, Running},
     statement::{self, Answer},
     transfer::Abstention,
-    wallet::{Funds, Holding},
+    wallet::{Funds, ActiveWallet},
 };
 
 /// The ID of an initialized log.
@@ -126,7 +126,7 @@ pub fn withdrawal_intent(
 
 /// What a transfer's next attempt spends: its reservation if it has one, and otherwise the first free UTXO or nonce.
 pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
-    let Holding { network, funds, .. } = state.wallets[&wallet].holding().unwrap();
+    let ActiveWallet { network, funds, .. } = state.wallets[&wallet].active().unwrap();
     match funds {
         Funds::Coins(coins) => Spends::Utxos(match coins.reserved.get(&transfer) {
             Some(mine) => mine.keys().cloned().collect(),

@@ -6,7 +6,7 @@ use strongroom_domain::{
     Amount, Event, Stream, Sums,
     account::{AccountEvent, LedgerAccount},
     proposal::{Opened, Subject},
-    wallet::{ChainAccount, Funds, Holding, Reservation, WalletEvent},
+    wallet::{ChainAccount, Funds, ActiveWallet, Reservation, WalletEvent},
 };
 
 impl TestLedger {
@@ -36,7 +36,7 @@ impl TestLedger {
         let mut owed = Sums::new();
         let mut holders = BTreeMap::<_, u32>::new();
         for (id, account) in &self.state.accounts {
-            let claim = account.claim().unwrap();
+            let claim = account.active().unwrap();
             let sum = owed.entry(claim.asset).or_default();
             *sum = sum.checked_add(claim.total).unwrap_or(Amount::new(u128::MAX));
             let held: u128 = claim.holds.values().map(|hold| hold.units()).sum();
@@ -77,7 +77,7 @@ impl TestLedger {
         owed.retain(|_, sum| !sum.is_zero());
         assert_eq!(self.state.reserves.owed(), owed, "the totals are the sums of all claims");
         for wallet in self.state.wallets.values() {
-            check_reserved_once(wallet.holding().unwrap());
+            check_reserved_once(wallet.active().unwrap());
         }
         for proposal in self.state.proposals.values() {
             if let Some(answers) = proposal.answers() {
@@ -92,7 +92,7 @@ impl TestLedger {
     }
 }
 
-fn check_reserved_once(Holding { network, funds, .. }: &Holding) {
+fn check_reserved_once(ActiveWallet { network, funds, .. }: &ActiveWallet) {
     match funds {
         Funds::Coins(coins) => {
             let mut seen = BTreeSet::new();

@@ -147,7 +147,7 @@ impl TestLedger {
     pub fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
         let expires_at = self.in_an_hour();
         let usual = intent(n, wallet, amount);
-        let holding = self.state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+        let holding = self.state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         let network = holding.map_or(usual.network, |holding| holding.network);
         let intent = Intent { network, asset: network.native_asset(), ..usual };
         Command::RequestTransfer {

@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 fn available(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
+    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().available().units()
 }
 
 fn status(ledger: &TestLedger, n: u8) -> &'static str {
@@ -31,7 +31,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
-    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
+    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
     };
     let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
@@ -226,7 +226,7 @@ fn a_failed_transfer_gives_everything_back() {
     ledger.start_signing(3, ETH_WALLET, 1_000);
     ledger.execute(ledger.fail(3)).unwrap();
     ledger.start_signing(4, ETH_WALLET, 1_000);
-    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
     else {
         unreachable!()
     };
@@ -254,9 +254,9 @@ fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     ledger.refused(fail_on_chain(1, 2), ErrorCode::AttemptState);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
-    let claim = ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap();
+    let claim = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
     assert_eq!((claim.total.units(), claim.pending().units()), (1_799_700, 0));
-    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
     else {
         unreachable!()
     };

@@ -142,9 +142,9 @@ fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
 /// Checks the client's balance and holds, and that the books have what the wallet's UTXOs have.
 #[track_caller]
 fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
-    let claim = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap();
+    let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     assert_eq!((claim.total.units(), claim.pending().units()), (DEPOSITED - spent, held));
-    let funds = ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds.total(LTC);
+    let funds = ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.total(LTC);
     let custody = ledger.debit_balance(LedgerAccount::Custody(LTC_WALLET));
     assert_eq!(u128::try_from(custody).unwrap(), funds.units());
 }
@@ -402,7 +402,7 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     assert!(statement.contains("must not make any of the payments below"), "{statement}");
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(states(&ledger), ["failed"; 3]);
-    assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().is_zero());
+    assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().pending().is_zero());
 }
 
 #[test]

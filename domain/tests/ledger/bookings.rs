@@ -98,7 +98,7 @@ pub(crate) fn refused(ledger: &mut TestLedger, booking: &Booking, rule: ErrorCod
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 /// Opens an account in the asset for each of so many clients.

@@ -153,11 +153,11 @@ fn freeze_contract(at: &str) -> Command {
 #[test]
 fn calls_are_booked_like_payments() {
     let ledger = called();
-    let funds = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds;
+    let funds = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds;
     assert_eq!(funds.total(usdc()).units(), 600);
     assert_eq!(funds.total(ETH).units(), 1_800_000 - 4 * 400);
     assert_eq!(
-        ledger.state.accounts[&AccountId::of(CLIENT, usdc())].claim().unwrap().total.units(),
+        ledger.state.accounts[&AccountId::of(CLIENT, usdc())].active().unwrap().total.units(),
         600
     );
 }

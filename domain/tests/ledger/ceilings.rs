@@ -76,18 +76,18 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
 }
 
 fn free(ledger: &TestLedger, wallet: strongroom_domain::WalletId) -> u128 {
-    ledger.state.wallets[&wallet].holding().unwrap().funds.free(LTC).units()
+    ledger.state.wallets[&wallet].active().unwrap().funds.free(LTC).units()
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 /// The move of this amount to the cold wallet, out of so many UTXOs.
 fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
-    let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
     let internal =
         Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
@@ -126,7 +126,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
         ledger.execute(step).unwrap();
     }
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));
-    let holding = ledger.state.wallets[&WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&WALLET].active().unwrap();
     let arrived = |coin: &&Coin| coin.path.branch == Branch::Change;
     let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
@@ -184,7 +184,7 @@ pub(crate) fn refilled() -> TestLedger {
 /// Lets the quorum approve refill `n`, and builds its transaction.
 fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
-    let holding = ledger.state.wallets[&WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&WALLET].active().unwrap();
     let spends = Spends::Utxos(holding.funds.coins().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
     let attempt = AttemptAuthorised { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };

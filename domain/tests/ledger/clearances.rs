@@ -102,7 +102,7 @@ fn is_checking(ledger: &TestLedger, n: u8) -> bool {
 
 /// The money that the client on Litecoin can't use at the moment.
 fn held(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending().units()
+    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().pending().units()
 }
 
 fn clear(n: u8) -> Command {
@@ -382,7 +382,7 @@ fn a_clear_address_counts_for_its_own_client_only() {
 }
 
 fn total(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().total.units()
+    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().total.units()
 }
 
 #[test]

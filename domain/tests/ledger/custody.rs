@@ -7,7 +7,7 @@ use crate::{
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, Network,
     ProposalId, ErrorCode, State, Stream, Token,
-    account::Claim,
+    account::ActiveAccount,
     clearance::About,
     clearance_status, decide,
     deposit::{Credited, Deposit, DepositEvent, DepositSeen},
@@ -16,8 +16,8 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-fn claim(ledger: &TestLedger, account: AccountId) -> &Claim {
-    ledger.state.accounts[&account].claim().unwrap()
+fn claim(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
+    ledger.state.accounts[&account].active().unwrap()
 }
 
 fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
@@ -166,7 +166,7 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     ledger.execute(ledger.fail(1)).unwrap();
-    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
+    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
     };
     assert!(coins.free.is_empty() && coins.reserved.is_empty());
@@ -181,7 +181,7 @@ fn a_lost_balance_is_missing_until_it_returns() {
     ledger.execute(confirm(1, 1, 3_000, None)).unwrap();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let balance = |ledger: &TestLedger| {
-        let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds
+        let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
         else {
             unreachable!()
         };
@@ -258,7 +258,7 @@ fn a_utxo_has_its_token_once_its_native_coins_are_credited() {
     for (stream, event) in credited.unwrap() {
         state.apply(stream, &event, now).unwrap();
     }
-    let funds = &state.wallets[&LTC_WALLET].holding().unwrap().funds;
+    let funds = &state.wallets[&LTC_WALLET].active().unwrap().funds;
     let assets = [Network::CARDANO.native_asset(), "cardano/usdx".parse().unwrap()];
     assert_eq!(assets.map(|asset| funds.free(asset)), [Amount::new(7), Amount::new(250)]);
 }

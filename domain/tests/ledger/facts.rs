@@ -72,7 +72,7 @@ fn a_difference_has_the_date_of_its_entry() {
 
 /// What the client on Ethereum is owed.
 fn claimed(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap().total.units()
+    ledger.state.accounts[&ETH_ACCOUNT].active().unwrap().total.units()
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     for person in [ANN, BEN] {
         ledger.write(ledger.answer(proposal, person, Answer::Approve)).unwrap();
     }
-    let holding = ledger.state.wallets[&ETH_WALLET].holding().unwrap();
+    let holding = ledger.state.wallets[&ETH_WALLET].active().unwrap();
     let spends = Spends::AccountNonce(holding.funds.balance().unwrap().lowest_nonce());
     let Command::RecordSigned { signed, .. } = signed(1, 1) else { unreachable!() };
     let Command::ConfirmTransfer { confirmed, change, .. } = confirm(1, 1, 1_000, None) else {

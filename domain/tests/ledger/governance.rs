@@ -496,7 +496,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
         ledger.execute(expire()).unwrap();
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.transfers[&transfer(1)].name(), "expired");
-        assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
+        assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.is_empty());
     }
 }
 

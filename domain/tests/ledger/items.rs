@@ -81,7 +81,7 @@ fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
 }
 
 fn total(ledger: &TestLedger, asset: Asset) -> u128 {
-    ledger.state.accounts[&AccountId::of(CLIENT, asset)].claim().unwrap().total.units()
+    ledger.state.accounts[&AccountId::of(CLIENT, asset)].active().unwrap().total.units()
 }
 
 /// Anybody can make thousands of them and send them all in one transaction.

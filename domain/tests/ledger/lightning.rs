@@ -229,7 +229,7 @@ fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
 fn authorise(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
-    let holding = ledger.state.wallets[&wallet].holding().unwrap();
+    let holding = ledger.state.wallets[&wallet].active().unwrap();
     let spends = match &holding.funds {
         Funds::Coins(coins) => Spends::Utxos(coins.free.keys().cloned().collect()),
         Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
@@ -277,11 +277,11 @@ pub(crate) fn paid() -> TestLedger {
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 fn node_has(ledger: &TestLedger) -> u128 {
-    ledger.state.wallets[&NODE].holding().unwrap().funds.total(BTC).units()
+    ledger.state.wallets[&NODE].active().unwrap().funds.total(BTC).units()
 }
 
 /// A report of a compromised server about the node, for the property tests.
@@ -621,7 +621,7 @@ fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let transfer = transfer(2);
     let lapsed = Lapsed { block: block(9) };
     ledger.execute(Command::LapseTransfer { transfer, lapsed }).unwrap();
-    assert!(ledger.state.accounts[&PAYER].claim().unwrap().pending().is_zero());
+    assert!(ledger.state.accounts[&PAYER].active().unwrap().pending().is_zero());
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
 }
 

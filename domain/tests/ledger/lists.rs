@@ -170,7 +170,7 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
     read_list(&mut ledger, &[DESTINATION]);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::DestinationListed);
     let held =
-        |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
+        |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
     assert_eq!(held(&ledger), 2);
     ledger.execute(refuse).unwrap();
     assert_eq!(held(&ledger), 1, "its money is free again");

@@ -298,7 +298,7 @@ fn waiting_reserve() -> Waiting {
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 fn transfer_state(ledger: &TestLedger) -> &'static str {
@@ -745,7 +745,7 @@ fn a_utxo_does_not_get_a_token_that_is_called_undone() {
     let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
     ledger.execute(Command::ReorganiseDeposit { deposit: token_deposit }).unwrap();
     assert_eq!(try_to_credit(&mut ledger, coins_deposit), "credited");
-    let funds = &ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds;
+    let funds = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds;
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
 }
 

@@ -181,7 +181,7 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
     }
     ledger.refused(stop(3), ErrorCode::TransferState);
     ledger.refused(stop(1), ErrorCode::TransferState);
-    let held = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.len();
+    let held = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
     assert_eq!(held, 1, "what was stopped holds nothing");
 }
 

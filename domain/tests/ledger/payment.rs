@@ -10,7 +10,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 fn available(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().available().units()
+    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().available().units()
 }
 
 fn status(ledger: &TestLedger, n: u8) -> &'static str {
@@ -41,7 +41,7 @@ fn the_institution_pays_what_optimism_takes_above_the_fee_cap() {
             *fee = Amount::new(1_200);
         }
         ledger.execute(end).unwrap();
-        let claim = ledger.state.accounts[&ETH_ACCOUNT].claim().unwrap();
+        let claim = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
         assert_eq!((claim.total, claim.pending()), (Amount::new(left), Amount::ZERO));
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
     }
@@ -151,7 +151,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         ledger.refused(confirm(n, 1, 600_000, None), ErrorCode::AmountInvalid);
         // The attempt could cost 500, and the network took 400.
         ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
-        let claim = ledger.state.accounts[&account].claim().unwrap();
+        let claim = ledger.state.accounts[&account].active().unwrap();
         assert_eq!((claim.total, claim.pending()), (Amount::new(100), Amount::ZERO));
     }
 }

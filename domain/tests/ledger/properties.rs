@@ -163,7 +163,7 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
     let attempts = ledger.state.transfers.get(&transfer(n))?.attempts()?;
     let intent = &attempts.request.intent;
     let paid = intent.amount.units();
-    let change = match &ledger.state.wallets[&intent.wallet].holding().unwrap().funds {
+    let change = match &ledger.state.wallets[&intent.wallet].active().unwrap().funds {
         Funds::Coins(coins) => {
             let inputs = coins.reserved[&transfer(n)].values().map(|coin| coin.amount.units());
             Some(inputs.sum::<u128>().checked_sub(paid + 400)?)
@@ -332,7 +332,7 @@ pub(crate) fn check_money(ledger: &TestLedger) {
         }
     }
     for (id, wallet) in &ledger.state.wallets {
-        let holding = wallet.holding().unwrap();
+        let holding = wallet.active().unwrap();
         let asset = holding.network.native_asset();
         // Funds that a reorg removed after they were spent count as negative.
         let held = match &holding.funds {
@@ -351,7 +351,7 @@ pub(crate) fn check_money(ledger: &TestLedger) {
         assert_eq!(held, ledger.debit_balance(LedgerAccount::Custody(*id)), "wallet {id}");
     }
     for account in ledger.state.accounts.values() {
-        assert!(account.claim().unwrap().holds.keys().all(is_under_way), "a hold is left over");
+        assert!(account.active().unwrap().holds.keys().all(is_under_way), "a hold is left over");
     }
 }
 
@@ -434,7 +434,7 @@ proptest! {
             }
         }
         for (account, held) in [ETH_ACCOUNT, LTC_ACCOUNT].into_iter().zip(held) {
-            let claim = ledger.state.accounts[&account].claim().unwrap();
+            let claim = ledger.state.accounts[&account].active().unwrap();
             prop_assert!(held <= 1_800_000);
             prop_assert_eq!(claim.available(), Amount::new(1_800_000 - held));
         }

@@ -40,7 +40,7 @@ fn a_reserved_utxo_cannot_return_with_another_amount() {
 fn change_that_a_finalized_transfer_spent_does_not_return() {
     let mut ledger = book_with_spent_change();
     let funds =
-        |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds.clone();
+        |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let before = funds(&ledger);
     ledger.execute(Command::SettleTransfer { transfer: transfer(2) }).unwrap();
     ledger.execute(undo(1)).unwrap();

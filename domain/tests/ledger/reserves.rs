@@ -209,7 +209,7 @@ fn what_a_client_owes_lowers_no_total() {
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    let claim = ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap();
+    let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     let owed = Amount::new(4_000);
     assert_eq!((claim.total, claim.shortfall), (owed, owed));
     open(&mut ledger, 7);

@@ -91,7 +91,7 @@ fn ready() -> TestLedger {
 
 /// A sweep of everything that is free.
 fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
-    let holding = ledger.state.wallets[&wallet].holding().unwrap();
+    let holding = ledger.state.wallets[&wallet].active().unwrap();
     let (coins, amount) = match &holding.funds {
         Funds::Coins(coins) => {
             let sum = coins.free.values().map(|coin| coin.amount.units()).sum();
@@ -129,7 +129,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
 
 fn spends(ledger: &TestLedger, n: u8) -> Spends {
     let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
-    let holding = ledger.state.wallets[&request.intent.wallet].holding().unwrap();
+    let holding = ledger.state.wallets[&request.intent.wallet].active().unwrap();
     match &holding.funds {
         Funds::Coins(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
@@ -186,7 +186,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 fn claim(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
@@ -194,7 +194,7 @@ fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
 }
 
 fn funds(ledger: &TestLedger, wallet: WalletId) -> i128 {
-    let amount = match &ledger.state.wallets[&wallet].holding().unwrap().funds {
+    let amount = match &ledger.state.wallets[&wallet].active().unwrap().funds {
         Funds::Coins(coins) => {
             let reserved = coins.reserved.values().flat_map(|mine| mine.values());
             coins.free.values().chain(reserved).map(|coin| coin.amount.units()).sum()
@@ -247,7 +247,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
         ] {
             let held: i128 = wallets.iter().map(|wallet| funds(ledger, *wallet)).sum();
             let booked: i128 = wallets.iter().map(|wallet| custody(ledger, *wallet)).sum();
-            let claims = ledger.state.accounts.values().map(|account| account.claim().unwrap());
+            let claims = ledger.state.accounts.values().map(|account| account.active().unwrap());
             let owed: u128 =
                 claims.filter(|claim| claim.asset == asset).map(|claim| claim.total.units()).sum();
             assert_eq!((held, booked), (i128::try_from(owed).unwrap(), held));
@@ -380,7 +380,7 @@ fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
     carry_out(&mut ledger, 1, LTC_WALLET);
     ledger.deposit(LTC_WALLET, 7, 20_999);
     let left = |ledger: &TestLedger| {
-        let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
+        let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
         holding.left_behind(LTC, &Tokens::default())
     };
     assert_eq!(left(&ledger), Some(Amount::new(20_999)));
@@ -494,7 +494,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     ledger.execute(signed(2, 1)).unwrap();
     ledger.execute(confirm(2, 1, 1_000, None)).unwrap();
     let free = |wallet: WalletId| {
-        let holding = ledger.state.wallets[&wallet].holding().unwrap();
+        let holding = ledger.state.wallets[&wallet].active().unwrap();
         holding.funds.free(tokens::usdc()).units()
     };
     assert_eq!((free(ETH_WALLET), free(NEW_ETH)), (0, 1_000));

@@ -110,7 +110,7 @@ fn a_refusal_is_recorded_with_the_rule_that_refused() {
         book_with_rules([a_day(VelocityLimit::Amount { asset: LTC, units: Amount::new(999) })]);
     refused_by(&ask(&mut ledger, 1, 1_000), ErrorCode::Policy, "a-day (velocity): ");
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
-    assert!(ledger.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
+    assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.is_empty());
     // A refused request doesn't count.
     assert_eq!(ask(&mut ledger, 2, 999).len(), 3);
 }

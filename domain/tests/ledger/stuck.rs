@@ -162,13 +162,13 @@ fn status(ledger: &TestLedger, n: u8) -> &'static str {
 }
 
 fn balance(ledger: &TestLedger) -> &Balance {
-    ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap()
+    ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap()
 }
 
 /// What the client is owed, and how much of that is set aside.
 fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
-    let claim = ledger.state.accounts[&account].claim().unwrap();
+    let claim = ledger.state.accounts[&account].active().unwrap();
     (claim.total.units(), claim.pending().units())
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn lapsed() -> TestLedger {
 fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     let ledger = lapsed();
     assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
-    assert!(!ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.has_reservations());
+    assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.answers().is_none()));
     // Nobody has signed it, so nobody need agree.
     let mut ledger = TestLedger::on(Network::TRON);
@@ -643,7 +643,7 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
     let coins =
-        |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].holding().unwrap().funds.clone();
+        |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let Funds::Coins(before) = coins(&ledger) else { unreachable!() };
     let lost: Vec<_> = before.reserved[&transfer(1)].keys().cloned().collect();
     let other = before.free.keys().next().unwrap().clone();

@@ -49,7 +49,7 @@ pub(crate) fn wallet(ledger: &mut TestLedger, holders: &[u8], tier: Tier) -> Res
 fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
     let mut ledger = institution(&[1, 2], |_| ());
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
-    assert_eq!(ledger.state.wallets[&WALLET].holding().unwrap().tier, Tier::Cold);
+    assert_eq!(ledger.state.wallets[&WALLET].active().unwrap().tier, Tier::Cold);
     let mut ledger = institution(&[1, 2], |_| ());
     let refused = wallet(&mut ledger, &[1, 3, 4], Tier::Cold).unwrap_err();
     assert_eq!(refused.rule, ErrorCode::WalletTier);

@@ -99,12 +99,12 @@ fn sent() -> TestLedger {
 
 /// What an account is owed, and how much of that is set aside.
 fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
-    let claim = ledger.state.accounts[&account].claim().unwrap();
+    let claim = ledger.state.accounts[&account].active().unwrap();
     (claim.total.units(), claim.pending().units())
 }
 
 fn wallet(ledger: &TestLedger) -> Sums {
-    let balance = ledger.state.wallets[&ETH_WALLET].holding().unwrap().funds.balance().unwrap();
+    let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
     let own = balance.at(AddressPath::OWN);
     own.assets.iter().map(|(asset, balance)| (*asset, balance.amount)).collect()
 }

@@ -83,7 +83,7 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
 #[test]
 fn a_withheld_deposit_can_only_go_where_officers_said() {
     let (mut ledger, deposit) = returned();
-    let held = ledger.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
+    let held = ledger.state.accounts[&AccountId::withheld(deposit)].active().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
     ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), ErrorCode::AccountRestricted);
     // The sender's institution has confirmed another address since.
@@ -141,7 +141,7 @@ fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
 fn a_withheld_deposit_is_taken_back_by_a_reorganisation() {
     let (mut ledger, deposit) = returned();
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    let held = ledger.state.accounts[&AccountId::withheld(deposit)].claim().unwrap();
+    let held = ledger.state.accounts[&AccountId::withheld(deposit)].active().unwrap();
     assert!(held.total.is_zero());
 }
 

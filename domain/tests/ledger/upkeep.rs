@@ -86,11 +86,11 @@ fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
 }
 
 fn at(ledger: &TestLedger, address: AddressPath) -> &ChainAccount {
-    ledger.state.wallets[&WALLET].holding().unwrap().funds.balance().unwrap().at(address)
+    ledger.state.wallets[&WALLET].active().unwrap().funds.balance().unwrap().at(address)
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
-    ledger.state.accounts[&account].claim().unwrap().total.units()
+    ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
 fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) -> MoveRequested {
@@ -160,7 +160,7 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     coins(&mut ledger, 2, 50_000);
     assert_eq!(total(&ledger, ETH_ACCOUNT), 50_000);
     let free = |ledger: &TestLedger| {
-        ledger.state.wallets[&WALLET].holding().unwrap().funds.free(ETH).units()
+        ledger.state.wallets[&WALLET].active().unwrap().funds.free(ETH).units()
     };
     assert_eq!(free(&ledger), 100_000);
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
@@ -378,7 +378,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let account = LTC_ACCOUNT;
     let network = Network::LITECOIN_REGTEST;
     let free = |ledger: &TestLedger| {
-        let holding = ledger.state.wallets[&LTC_WALLET].holding().unwrap();
+        let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
         (*holding.funds.coins().unwrap().free).clone()
     };
     let coins: Vec<_> = free(&ledger).into_keys().collect();

@@ -149,7 +149,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
     let compared = ReadOnly::open(path).unwrap().view(|view| {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
-            let claim = state.accounts[&row.read::<AccountId>("account")?].claim().unwrap();
+            let claim = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
             let figures = [claim.total, claim.pending(), claim.available(), claim.shortfall];
             let columns = ["total", "pending", "available", "shortfall"];
             assert_eq!(
@@ -162,7 +162,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         assert_eq!(accounts, state.accounts.len());
         let mut holds = 0;
         view.each(&HOLDS, |row| {
-            let claim = state.accounts[&row.read::<AccountId>("account")?].claim().unwrap();
+            let claim = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
             assert_eq!(
                 row.text("amount"),
                 claim.holds[&row.read::<TransferId>("transaction")?].to_string()
@@ -170,7 +170,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
             holds += 1;
             Ok(())
         })?;
-        let claims = state.accounts.values().map(|account| account.claim().unwrap());
+        let claims = state.accounts.values().map(|account| account.active().unwrap());
         assert_eq!(holds, claims.map(|claim| claim.holds.len()).sum::<usize>());
         view.each(&TRANSFERS, |row| {
             assert_eq!(
@@ -199,7 +199,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         }
         assert_eq!(view.counters()?["transfers"].units(), state.transfers.len() as u128);
         for (account, balance) in added_up_postings(view)? {
-            assert_eq!(balance, state.accounts[&account].claim().unwrap().total.units());
+            assert_eq!(balance, state.accounts[&account].active().unwrap().total.units());
         }
         Ok(())
     });

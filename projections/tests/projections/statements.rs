@@ -58,7 +58,7 @@ async fn a_payout_and_its_reversal_have_the_orders_reference() {
 
 /// Forms a batch with the UTXO of the first deposit.
 fn batch(ledger: &TestLedger, id: u8, members: &[u8]) -> Command {
-    let coins = ledger.state.wallets[&LTC.wallet()].holding().unwrap().funds.coins().unwrap();
+    let coins = ledger.state.wallets[&LTC.wallet()].active().unwrap().funds.coins().unwrap();
     let utxos = coins.free.keys().cloned().collect();
     let signers = vec![signer(1), signer(2)];
     let fee = Amount::new(900);

@@ -85,7 +85,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
     let state = verifier.state();
     let charter = verifier.charter()?;
     let accounts = state.accounts.iter().filter_map(|(id, account)| {
-        let claim = account.claim().ok()?;
+        let claim = account.active().ok()?;
         Some(json!({
             "account": id, "client": claim.client, "asset": claim.asset, "total": claim.total,
             "pending": claim.pending(), "available": claim.available(),
@@ -96,7 +96,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         |(asset, account, totals)| json!({ "account": account, "asset": asset, "totals": totals }),
     );
     let wallets = state.wallets.iter().filter_map(|(id, wallet)| {
-        let holding = wallet.holding().ok()?;
+        let holding = wallet.active().ok()?;
         let addresses = holding.addresses.len();
         Some(json!({ "wallet": id, "network": holding.network, "key": holding.key, "addresses": addresses }))
     });
@@ -150,7 +150,7 @@ fn print_balances(verifier: &Verifier) {
     let tokens = verifier.state().tokens();
     print_line("\naccounts");
     for (id, account) in &verifier.state().accounts {
-        let Ok(claim) = account.claim() else { continue };
+        let Ok(claim) = account.active() else { continue };
         let quantity = |amount| tokens.quantity(amount, claim.asset);
         print_line(&format!(
             "  {id} of client {} on {}: {}, pending {}, available {}, shortfall {}",
@@ -199,7 +199,7 @@ fn print_charter(charter: &CharterInForce) {
 fn print_custody(state: &State) {
     print_line("\nwallets");
     for (id, wallet) in &state.wallets {
-        let Ok(holding) = wallet.holding() else { continue };
+        let Ok(holding) = wallet.active() else { continue };
         let count = holding.addresses.len();
         print_line(&format!(
             "  {id} on {}, key {}, {count} addresses",

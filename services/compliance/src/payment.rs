@@ -42,7 +42,7 @@ impl Payment {
             About::Deposit(id) => {
                 let seen = state.deposits.get(id)?.seen()?;
                 Some(Self {
-                    client: state.accounts.get(&seen.account)?.claim().ok()?.client,
+                    client: state.accounts.get(&seen.account)?.active().ok()?.client,
                     network: state.network_of(seen.wallet)?,
                     address: seen.address.clone(),
                     asset: seen.asset,

@@ -6,7 +6,7 @@ use strongroom_chains::{address_at, hd::describe_path, parse_address};
 use strongroom_domain::{
     Address, AddressPath, KeyId, Network, State, WalletId,
     key::{ActiveKey, Key},
-    wallet::Holding,
+    wallet::ActiveWallet,
 };
 
 #[cfg(test)]
@@ -58,7 +58,7 @@ pub enum OwnAddressError {
 
 /// A wallet and its key in the log.
 pub struct WalletKey<'a> {
-    holding: &'a Holding,
+    holding: &'a ActiveWallet,
     pub key: KeyId,
     /// The key's state in the log.
     pub active: &'a ActiveKey,
@@ -70,7 +70,7 @@ impl<'a> WalletKey<'a> {
     pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, OwnAddressError> {
         let unknown = OwnAddressError::Unknown;
         let wallet = state.wallets.get(&wallet).ok_or(unknown("wallet"))?;
-        let holding = wallet.holding().map_err(|_refusal| unknown("wallet"))?;
+        let holding = wallet.active().map_err(|_refusal| unknown("wallet"))?;
         let active = match state.keys.get(&holding.key).ok_or(unknown("key"))? {
             Key::Active(active) | Key::Quarantined(active) => active,
             key @ (Key::Unknown | Key::Requested(_) | Key::Ceremony(_) | Key::Failed) => {

@@ -51,10 +51,10 @@ fn active(key: &str) -> ActiveKey {
     }
 }
 
-fn holding(addresses: &[(u32, Address)]) -> Holding {
+fn holding(addresses: &[(u32, Address)]) -> ActiveWallet {
     let key = active(KEY).plan.key;
     let funds = Funds::Coins(Coins::default());
-    let mut holding = Holding {
+    let mut holding = ActiveWallet {
         network: NETWORK,
         key,
         tier: Tier::Hot,
@@ -71,7 +71,7 @@ fn holding(addresses: &[(u32, Address)]) -> Holding {
 
 /// Asks a signer that holds [`KEY`], whatever key the log has.
 fn ask(
-    holding: &Holding,
+    holding: &ActiveWallet,
     logged: &ActiveKey,
     which: &AddressQuery,
 ) -> Result<OwnAddress, OwnAddressError> {

@@ -295,7 +295,7 @@ impl TestWallet {
 
     /// The lowest free account nonce.
     pub fn next_nonce(&self, ledger: &TestLedger) -> u64 {
-        let holding = ledger.state.wallets[&self.id].holding().unwrap();
+        let holding = ledger.state.wallets[&self.id].active().unwrap();
         holding.funds.balance().unwrap().lowest_nonce()
     }
 }

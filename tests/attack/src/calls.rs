@@ -230,7 +230,7 @@ impl Heist {
         let request = self.log().state.transfers.get(&transfer)?.request()?.clone();
         self.authorise(&request, None)?;
         let log = self.log();
-        let funds = &log.state.wallets[&request.intent.wallet].holding().ok()?.funds;
+        let funds = &log.state.wallets[&request.intent.wallet].active().ok()?.funds;
         for _ in 0..4 {
             let mut attempt = log.state.transfers[&transfer].attempts()?.current.clone();
             attempt.attempt = self.log().state.transfers[&transfer].attempts()?.current.attempt + 1;

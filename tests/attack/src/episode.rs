@@ -348,7 +348,7 @@ impl Heist {
     fn deposit_anywhere(&mut self) -> Option<()> {
         let log = self.log();
         let wallet = WALLETS[usize::from(self.one_in(4))];
-        let addresses = &log.state.wallets[&wallet].holding().ok()?.addresses;
+        let addresses = &log.state.wallets[&wallet].active().ok()?.addresses;
         let (address, _) =
             self.pick(addresses.iter().filter(|(_, derived)| derived.account.is_some()))?;
         let is_real = self.one_in(2);

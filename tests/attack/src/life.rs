@@ -58,7 +58,7 @@ impl Heist {
         let available = |account| {
             Some(
                 log.state.accounts[&account]
-                    .claim()
+                    .active()
                     .ok()?
                     .available()
                     .units()
@@ -70,7 +70,7 @@ impl Heist {
         let account = ACCOUNTS[usize::from(is_own)];
         let highest = if self.cast.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
         let wallet = self.paying_wallet()?;
-        let free = log.state.wallets[&wallet].holding().ok()?.funds.free(network.native_asset());
+        let free = log.state.wallets[&wallet].active().ok()?.funds.free(network.native_asset());
         let max = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
         let usual =
             self.pick([max, max, max, max * 2 / 3, max * 2 / 3, LARGE.min(max), max / 8])?;
@@ -106,7 +106,7 @@ impl Heist {
     }
 
     pub(crate) fn paying_wallet(&self) -> Option<WalletId> {
-        let is_rotated = self.log().state.wallets[&WALLETS[0]].holding().ok()?.rotation.is_some();
+        let is_rotated = self.log().state.wallets[&WALLETS[0]].active().ok()?.rotation.is_some();
         Some(WALLETS[usize::from(is_rotated)])
     }
 
@@ -406,7 +406,7 @@ impl Heist {
     ) -> Option<()> {
         let log = self.log();
         let network = self.cast.layout.network;
-        let derived = log.state.wallets[&wallet].holding().ok()?.addresses.get(address)?;
+        let derived = log.state.wallets[&wallet].active().ok()?.addresses.get(address)?;
         let account = account_in(asset, derived.account?);
         let place = hex::encode(self.random.r#gen::<[u8; 32]>())
             + if self.cast.has_utxos() {

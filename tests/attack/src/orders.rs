@@ -212,7 +212,7 @@ impl Heist {
     fn report_balances(&mut self) {
         let log = self.log();
         for asset in self.cast.assets() {
-            let accounts = log.state.accounts.values().filter_map(|account| account.claim().ok());
+            let accounts = log.state.accounts.values().filter_map(|account| account.active().ok());
             let available = accounts
                 .filter(|account| account.asset == asset)
                 .fold(0, |sum: u128, account| sum.saturating_add(account.available().units()));

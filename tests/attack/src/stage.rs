@@ -533,7 +533,7 @@ impl Heist {
         let network = self.cast.layout.network;
         let log = self.log();
         let key =
-            log.state.keys[&log.state.wallets.get(&wallet)?.holding().ok()?.key].existing().ok()?;
+            log.state.keys[&log.state.wallets.get(&wallet)?.active().ok()?.key].existing().ok()?;
         strongroom_chains::address_of(network, &key_at(network, &key.public_key, path)?).ok()
     }
 

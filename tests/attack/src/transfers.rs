@@ -559,7 +559,7 @@ impl Heist {
     pub(crate) fn request_move(&mut self) -> Option<TransferId> {
         let log = self.log();
         let wallet = WALLETS[usize::from(self.one_in(8))];
-        let funds = &log.state.wallets[&wallet].holding().ok()?.funds;
+        let funds = &log.state.wallets[&wallet].active().ok()?.funds;
         let network = self.cast.layout.network;
         let asset = self.pick(self.cast.assets())?;
         let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
@@ -583,7 +583,7 @@ impl Heist {
             (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;
         }
         // Any address that the log gives the receiving wallet will do for the thief.
-        let listed = &log.state.wallets[&to].holding().ok()?.addresses;
+        let listed = &log.state.wallets[&to].active().ok()?.addresses;
         let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OWN })?;
         let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();
         let transfer = TransferId(self.new_id());

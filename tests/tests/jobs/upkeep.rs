@@ -46,7 +46,7 @@ async fn admit(bus: &Bus, account: AccountId) {
 /// Credits a client at an address of their own, which has this number. Returns the address.
 async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Amount)]) -> Address {
     let coins = bus.open_account(ETHEREUM).await;
-    let client = bus.read(|state| state.accounts[&coins].claim().unwrap().client);
+    let client = bus.read(|state| state.accounts[&coins].active().unwrap().client);
     let address = bus.derive_address(wallet, AddressPath::deposit(number), Some(coins)).await;
     let wallet = TestWallet { id: wallet, network: ETHEREUM, account: coins, address };
     for (asset, amount) in amounts {
@@ -87,7 +87,7 @@ impl Scenario for Collection {
 
     fn is_complete(&self, bus: &Bus) -> bool {
         bus.read(|state| {
-            let holding = state.wallets[&self.wallet].holding().unwrap();
+            let holding = state.wallets[&self.wallet].active().unwrap();
             holding.funds.free(token()) == DEPOSITED
         })
     }

@@ -176,7 +176,7 @@ fn an_unsigned_expired_payment_ends_at_the_next_visits() {
         let transfer = site.expired(&wallet).await;
         assert_eq!(site.visits_until(|| bus.state_of(transfer) == "failed").await, 1);
         let free = bus.read(|state| {
-            state.wallets[&wallet.id].holding().unwrap().funds.free(LITECOIN.native_asset())
+            state.wallets[&wallet.id].active().unwrap().funds.free(LITECOIN.native_asset())
         });
         assert_eq!((free.units(), site.chain.count()), (1_000_000, 0));
     });

@@ -214,7 +214,7 @@ impl Log {
 
     /// The checks of `signer/src/check.rs`, for transactions without bytes.
     fn fits(&self, id: TransferId, attempt: &AttemptAuthorised) -> Fits {
-        let holding = self.state().wallets[&cast::WALLET].holding().unwrap();
+        let holding = self.state().wallets[&cast::WALLET].active().unwrap();
         let Funds::Coins(coins) = &holding.funds else { panic!("a wallet with coins") };
         let tx = transaction::get(transaction::parse(&attempt.unsigned).unwrap());
         let mine = coins.reserved.get(&id);

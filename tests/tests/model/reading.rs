@@ -155,8 +155,8 @@ impl Reading {
     /// Checks that everything reserved belongs to one transfer, and that the product's state
     /// agrees. Returns what is wrong.
     pub(crate) fn check(&self, state: &State) -> Result<(), &'static str> {
-        let owed = state.accounts[&cast::ACCOUNT].claim().unwrap();
-        let holding = state.wallets[&cast::WALLET].holding().unwrap();
+        let owed = state.accounts[&cast::ACCOUNT].active().unwrap();
+        let holding = state.wallets[&cast::WALLET].active().unwrap();
         let aside = &holding.funds.coins().unwrap().reserved;
         let mut sum = 0;
         for transfer in 0..TRANSFERS {

@@ -303,7 +303,7 @@ pub const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
 impl RecordedFunds {
     /// Begins a copy of the wallet's funds, which is empty at first. `None` if there is no such wallet.
     fn begin(state: &State, wallet: WalletId) -> Option<Self> {
-        let holding = state.wallets.get(&wallet)?.holding().ok()?;
+        let holding = state.wallets.get(&wallet)?.active().ok()?;
         Some(match &holding.funds {
             Funds::Coins(_) => Self::Coins(RecordedCoins {
                 native: holding.network.native_asset(),
@@ -325,7 +325,7 @@ impl RecordedFunds {
         addresses: &mut Vec<Address>,
         items: &mut Items,
     ) -> bool {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         let Some(holding) = holding else { return false };
         let last = addresses.last().cloned().map_or(Bound::Unbounded, Bound::Excluded);
         let checked = checked_deposits(state, wallet);
@@ -360,7 +360,7 @@ impl RecordedFunds {
 
     /// Copies the wallet's next UTXOs. Returns whether there are more.
     fn copy_coins(&mut self, state: &State, wallet: WalletId) -> bool {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         let coins = holding.and_then(|holding| holding.funds.coins().ok());
         match (self, coins) {
             (Self::Coins(recorded), Some(coins)) => recorded.copy(state, coins),
@@ -489,7 +489,7 @@ fn possible_items(
 ) -> BTreeSet<Asset> {
     let held = account.assets.iter().filter(|(_, held)| !held.amount.is_zero());
     let held = held.map(|(asset, _)| *asset).filter(|asset| asset.item().is_some());
-    let claim = owner.and_then(|owner| state.accounts.get(&owner)?.claim().ok());
+    let claim = owner.and_then(|owner| state.accounts.get(&owner)?.active().ok());
     let expected = claim.into_iter().flat_map(|claim| state.items_of(claim.client));
     held.chain(expected.filter(|asset| network.holds(*asset))).collect()
 }
@@ -582,7 +582,7 @@ enum UtxoUse {
 }
 
 fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
-    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
     let coins = holding.and_then(|holding| holding.funds.coins().ok());
     let Some(coins) = coins.filter(|coins| !coins.free.contains_key(outpoint)) else {
         return UtxoUse::Free;
@@ -595,7 +595,7 @@ fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
 
 /// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.
 fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
-    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
     holding.is_some_and(|holding| {
         let deposit = state.deposits.get(&DepositId::of(holding.network, &outpoint.to_string()));
         let is_coin = holding.funds.coins().is_ok_and(|coins| {

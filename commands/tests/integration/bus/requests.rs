@@ -67,7 +67,7 @@ pub(super) fn keyed(wallet: &TestWallet, units: u128, key: &str, body: &str) -> 
 }
 
 pub(super) fn available(bus: &Bus, wallet: &TestWallet) -> u128 {
-    bus.read(|state| state.accounts[&wallet.account].claim().unwrap().available().units())
+    bus.read(|state| state.accounts[&wallet.account].active().unwrap().available().units())
 }
 
 pub(super) fn proposal_of(request: &Request) -> ProposalId {

@@ -92,7 +92,7 @@ fn authorise(intent: &Intent, plan: Plan, key: KeyId, protocol: Protocol) -> Com
 }
 
 fn key_of(bus: &Bus, wallet: &TestWallet) -> KeyId {
-    bus.read(|state| state.wallets[&wallet.id].holding().unwrap().key)
+    bus.read(|state| state.wallets[&wallet.id].active().unwrap().key)
 }
 
 #[tokio::test]

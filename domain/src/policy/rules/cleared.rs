@@ -11,7 +11,7 @@ use crate::{
         evaluate::{fits_some, refill_reason},
     },
     price::Prices,
-    wallet::Holding,
+    wallet::ActiveWallet,
 };
 use std::collections::BTreeMap;
 
@@ -158,8 +158,8 @@ impl Policy {
 
     /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
     /// asset counts, whatever it says about amounts.
-    pub fn observers_of_wallet(&self, wallet: WalletId, holding: &Holding, asset: Asset) -> u8 {
-        let Holding { network, tier, .. } = *holding;
+    pub fn observers_of_wallet(&self, wallet: WalletId, holding: &ActiveWallet, asset: Asset) -> u8 {
+        let ActiveWallet { network, tier, .. } = *holding;
         self.most_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
 

@@ -242,7 +242,7 @@ impl Scope {
     ) -> bool {
         match group {
             CountedFor::Wallet(id) => {
-                let holding = wallets.get(id).and_then(|wallet| wallet.holding().ok());
+                let holding = wallets.get(id).and_then(|wallet| wallet.active().ok());
                 fits(&self.wallets, id)
                     && holding.is_some_and(|holding| fits(&self.wallet_tiers, &holding.tier))
             }

@@ -4,7 +4,7 @@
 use super::{prelude::*, transfer::order_lines};
 use crate::{
     AccountId, Amount, Date, PersonId, Sums, Timestamp,
-    account::{Cause, Claim, Command},
+    account::{Cause, ActiveAccount, Command},
     cancellation,
     decision::{clients, own_node},
     policy::{BookDebit, Label},
@@ -36,7 +36,7 @@ fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<Sums, Refusal> {
     let mut sums = Sums::new();
     for (&account, &amount) in side {
-        let claim = state.claim(account).map_err(about(account))?;
+        let claim = state.active_account(account).map_err(about(account))?;
         let sum = sums.entry(claim.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
             return invalid(format!("the sum of {} is more than 2^128 base units", claim.asset));
@@ -66,7 +66,7 @@ impl Booking {
     /// What it takes from each account, for velocity limits.
     pub(crate) fn debits(&self, state: &State, initiator: PersonId) -> Vec<BookDebit> {
         let debit = |(&account, &amount)| {
-            let Claim { client, asset, .. } = *state.claim(account).ok()?;
+            let ActiveAccount { client, asset, .. } = *state.active_account(account).ok()?;
             Some(BookDebit { client, asset: asset.without_item(), amount, initiator })
         };
         self.from.iter().filter_map(debit).collect()
@@ -99,7 +99,7 @@ impl Booking {
 }
 
 /// Refuses an amount of zero, and an account whose money isn't its client's.
-fn check_part(claim: &Claim, amount: Amount) -> Result<(), Refusal> {
+fn check_part(claim: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
@@ -116,7 +116,7 @@ fn take(
     cause: Cause,
     now: Timestamp,
 ) -> Decided {
-    let claim = state.claim(account)?;
+    let claim = state.active_account(account)?;
     check_part(claim, amount)?;
     state.freezes.check_client(claim.client)?;
     clients::check_request(state, claim.client, now)?;
@@ -129,7 +129,7 @@ fn take(
 /// Credits an account's part. Its client must be active, so that no funds are parked with one that compliance has not
 /// admitted.
 fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
-    let claim = state.claim(account)?;
+    let claim = state.active_account(account)?;
     check_part(claim, amount)?;
     clients::check_active(state, claim.client)?;
     state.ask_account(account, Command::BookTo { account, cause, amount })
@@ -163,7 +163,7 @@ impl BookedSums {
         }
         for (&account, &sum) in &given {
             // A credit covers a shortfall first, so two credits would both cover the same one.
-            if self.given.contains_key(&account) && !state.claim(account)?.shortfall.is_zero() {
+            if self.given.contains_key(&account) && !state.active_account(account)?.shortfall.is_zero() {
                 return invalid(format!("an earlier booking covers the shortfall of {account}"));
             }
             give(state, account, sum, cause.clone())?;
@@ -221,7 +221,7 @@ impl Question for Booking {
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
         let leg = |title: &'static str, account: AccountId, amount: Amount| {
-            let claim = state.claim(account).ok();
+            let claim = state.active_account(account).ok();
             let client = claim.map(|claim| names.id(Labelled::Client(claim.client)));
             Message::default()
                 .field(title, claim.map(|claim| with_asset(amount, claim.asset)))

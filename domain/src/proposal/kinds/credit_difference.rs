@@ -31,7 +31,7 @@ impl Question for CreditDifference {
         };
         let wallet = *wallet;
         let asset = *asset;
-        let derived = state.holding(wallet)?.addresses.get(address);
+        let derived = state.active_wallet(wallet)?.addresses.get(address);
         let owner = derived.and_then(|derived| derived.account).ok_or_else(unknown_owner)?;
         let account = credited_account(state, owner, asset)?;
         if !state.accounts.contains_key(&account) {
@@ -77,12 +77,12 @@ fn difference_facts(
     else {
         return None;
     };
-    let holding = state.holding(*wallet).ok()?;
+    let holding = state.active_wallet(*wallet).ok()?;
     let asset = *asset;
     let address = address.as_ref()?;
     let owner = holding.addresses.get(address)?.account?;
     let account = credited_account(state, owner, asset).ok()?;
-    let client = state.claim(owner).ok()?.client;
+    let client = state.active_account(owner).ok()?.client;
     let message = Message::default()
         .field("CREDIT", quantity(state, amount, asset))
         .field("To account:", names.id(Labelled::Account(account)))

@@ -49,7 +49,7 @@ impl Question for RaiseFeeCap {
             return Ok(events);
         }
         let events = events.and(holds::raise(state, intent, &sums)?);
-        let holding = state.holding(intent.wallet)?;
+        let holding = state.active_wallet(intent.wallet)?;
         if holding.network.funds().has_utxos() || !holding.funds.is_reserved(id) {
             return Ok(events);
         }

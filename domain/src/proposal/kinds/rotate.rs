@@ -3,7 +3,7 @@
 use super::{prelude::*, transfer::fee_account};
 use crate::{
     WalletId,
-    wallet::{self, Holding, Rotation, RotationApproved},
+    wallet::{self, ActiveWallet, Rotation, RotationApproved},
 };
 
 impl Question for Rotation {
@@ -36,7 +36,7 @@ impl Question for Rotation {
             .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
             .and(describe_wallet(state, names, wallet, "From wallet:"))
             .and(describe_wallet(state, names, successor, "To wallet:"));
-        if let Ok(holding) = state.holding(wallet) {
+        if let Ok(holding) = state.active_wallet(wallet) {
             let fee = |amount| quantity(state, amount, holding.network.native_asset());
             let in_all = "for all of them together, earlier ones included";
             message = message
@@ -55,8 +55,8 @@ impl Question for Rotation {
 }
 
 /// Checks that the account can pay the network's fees.
-fn check_fees(state: &State, rotation: &Rotation, holding: &Holding) -> Result<(), Refusal> {
-    let claim = state.claim(rotation.fees_from)?;
+fn check_fees(state: &State, rotation: &Rotation, holding: &ActiveWallet) -> Result<(), Refusal> {
+    let claim = state.active_account(rotation.fees_from)?;
     if claim.asset != holding.network.native_asset() {
         let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
         return ErrorCode::RotationInvalid.refuse(reason);
@@ -73,8 +73,8 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     if wallet == successor {
         return refuse("a wallet can't be its own successor".to_owned());
     }
-    let old = state.holding(wallet)?;
-    let new = state.holding(successor)?;
+    let old = state.active_wallet(wallet)?;
+    let new = state.active_wallet(successor)?;
     if old.network.has_own_node() {
         let reason = "no sweep can move what our own node has: return it to a wallet on the chain";
         return refuse(reason.to_owned());
@@ -98,7 +98,7 @@ fn describe_wallet(
     title: &'static str,
 ) -> Message {
     let message = Message::default().field(title, names.id(Labelled::Wallet(wallet)));
-    let Ok(holding) = state.holding(wallet) else { return message };
+    let Ok(holding) = state.active_wallet(wallet) else { return message };
     let message = message.field("  on:", holding.network).field("  key:", holding.key);
     let Ok(active) = state.key(holding.key).existing() else { return message };
     let plan = &active.plan;

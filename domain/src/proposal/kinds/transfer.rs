@@ -129,13 +129,13 @@ fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase>
 }
 
 pub(super) fn fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
-    let client = state.claim(account).ok().map(|claim| names.id(Labelled::Client(claim.client)));
+    let client = state.active_account(account).ok().map(|claim| names.id(Labelled::Client(claim.client)));
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
 }
 
 /// Names the client, if it has a label. Its id alone says no more than the account's.
 fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
-    let client = Labelled::Client(state.claim(intent.account).ok()?.client);
+    let client = Labelled::Client(state.active_account(intent.account).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }
 

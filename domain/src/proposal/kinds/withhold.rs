@@ -55,10 +55,10 @@ impl Question for Withhold {
             let reason = format!("decide first about deposit {token}, a token in the same output");
             return ErrorCode::DepositState.refuse(reason);
         }
-        let client = state.claim(seen.account)?.client;
+        let client = state.active_account(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg the account exists already, and the deposit may have returned in another asset.
-        if state.claim(account).is_ok_and(|claim| claim.asset != asset) {
+        if state.active_account(account).is_ok_and(|claim| claim.asset != asset) {
             let reason =
                 "the deposit was held in another asset before a reorg: check the chain node";
             return ErrorCode::DepositState.refuse(reason);

@@ -115,7 +115,7 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     let State { accounts, wallets, transfers, proposals, deposits, .. } = verifier.state();
     let mut rows = BTreeMap::new();
     for (id, account) in accounts {
-        let Ok(claim) = account.claim() else { continue };
+        let Ok(claim) = account.active() else { continue };
         let figures =
             describe_balance(&claim.asset, &claim.total, &claim.pending(), &claim.available());
         rows.insert(format!("account {id}"), format!("{figures}, shortfall {}", claim.shortfall));

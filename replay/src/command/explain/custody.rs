@@ -102,7 +102,7 @@ impl Story for CustodyStory {
 }
 
 fn wallet_state(state: &State, id: WalletId) -> Option<&'static str> {
-    let holding = state.wallets.get(&id)?.holding().ok()?;
+    let holding = state.wallets.get(&id)?.active().ok()?;
     let key = state.keys.get(&holding.key).and_then(|key| key.existing().ok());
     Some(match (&holding.rotation, key.is_some_and(|key| key.retired)) {
         (_, true) => "given up, its key is retired",
@@ -326,7 +326,7 @@ impl CustodyStory {
         id: WalletId,
         event: &WalletEvent,
     ) -> Option<String> {
-        let key = narrator.state.wallets.get(&id)?.holding().ok()?.key;
+        let key = narrator.state.wallets.get(&id)?.active().ok()?.key;
         if !self.concerns(Stream::Wallet(id)) && !self.concerns(Stream::Key(key)) {
             return None;
         }
@@ -352,7 +352,7 @@ impl CustodyStory {
 
 fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Option<String> {
     let Rotation { wallet, successor, fees_from, fee_cap, fee_total } = &approved.rotation;
-    let holding = narrator.state.wallets.get(successor)?.holding().ok()?;
+    let holding = narrator.state.wallets.get(successor)?.active().ok()?;
     let key = narrator.state.keys.get(&holding.key).and_then(|key| key.existing().ok());
     Some(format!(
         "A quorum gave the wallet up, at the request of {} in proposal {}.\n\

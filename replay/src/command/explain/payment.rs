@@ -274,7 +274,7 @@ impl PaymentNarrator<'_> {
     pub(super) fn account(&self, id: AccountId, event: &AccountEvent) -> Option<String> {
         let transfer = self.intent.transfer;
         // Another account may pay the fee, in another asset.
-        let asset = self.narrator.state.accounts.get(&id)?.claim().ok()?.asset;
+        let asset = self.narrator.state.accounts.get(&id)?.active().ok()?.asset;
         let quantity = |amount| self.narrator.quantity(amount, asset);
         Some(match event {
             AccountEvent::HoldPlaced(placed) if placed.transfer == transfer => {

@@ -183,7 +183,7 @@ impl TransferStory {
             FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
             FreezeEvent::Set(set) => {
                 let payers = intent.payers().into_iter();
-                let mut claims = payers.filter_map(|id| state.accounts.get(&id)?.claim().ok());
+                let mut claims = payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
                 claims.any(|claim| set.scope.covers(intent, claim.client))
                     && self.frozen_by.insert(set.freeze)
             }

@@ -86,7 +86,7 @@ struct ReachablePayee {
 /// Returns whether a transfer pays back what was withheld.
 fn is_withheld(state: &State, id: TransferId) -> Option<bool> {
     let account = state.transfers.get(&id)?.request()?.intent.account;
-    Some(state.accounts.get(&account)?.claim().ok()?.only_to.is_some())
+    Some(state.accounts.get(&account)?.active().ok()?.only_to.is_some())
 }
 
 impl TravelRuleService {

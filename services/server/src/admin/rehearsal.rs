@@ -25,7 +25,7 @@ pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> 
     })?;
     let Requested { intent, maker, client, refills, decision: then, .. } = requested;
     let charter = before.charter.in_force().ok()?;
-    let wallet_tier = before.wallets.get(&intent.wallet)?.holding().ok()?.tier;
+    let wallet_tier = before.wallets.get(&intent.wallet)?.active().ok()?.tier;
     let groups = charter.groups();
     let since = since(policy, &charter.destinations_since);
     let proposed = policy.evaluate(&Case {

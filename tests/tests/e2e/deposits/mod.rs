@@ -107,13 +107,13 @@ impl WatchedAddress {
 
     /// The client's balance, with held amounts.
     fn total(&self) -> u128 {
-        self.read(|state| state.accounts[&self.account].claim().unwrap().total.units())
+        self.read(|state| state.accounts[&self.account].active().unwrap().total.units())
     }
 
     /// The balance of the wallet's UTXOs or address.
     fn held(&self) -> u128 {
         self.read(|state| {
-            let funds = &state.wallets[&self.wallet].holding().unwrap().funds;
+            let funds = &state.wallets[&self.wallet].active().unwrap().funds;
             match funds {
                 strongroom_domain::wallet::Funds::Coins(coins) => {
                     coins.free.values().map(|coin| coin.amount.units()).sum()

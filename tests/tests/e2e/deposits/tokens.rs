@@ -14,21 +14,21 @@ use strongroom_sandbox::regtest::{APES, Anvil, COIN, Mode, SILENT_COIN, SWORDS};
 fn held(watched: &WatchedAddress) -> (u128, u128) {
     watched.read(|state| {
         let account = state.accounts.get(&account(watched, state));
-        let claimed = account.map_or(Amount::ZERO, |account| account.claim().unwrap().total);
-        let holding = state.wallets[&watched.wallet].holding().unwrap();
+        let claimed = account.map_or(Amount::ZERO, |account| account.active().unwrap().total);
+        let holding = state.wallets[&watched.wallet].active().unwrap();
         let balance = holding.funds.balance().unwrap().of(policy::coin());
         (claimed.units(), balance.amount.units())
     })
 }
 
 fn account(watched: &WatchedAddress, state: &State) -> AccountId {
-    let client = state.accounts[&watched.account].claim().unwrap().client;
+    let client = state.accounts[&watched.account].active().unwrap().client;
     AccountId::of(client, policy::coin())
 }
 
 /// Opens the client's account in another asset.
 async fn open_account_in(watched: &WatchedAddress, asset: Asset) -> AccountId {
-    let client = watched.read(|state| state.accounts[&watched.account].claim().unwrap().client);
+    let client = watched.read(|state| state.accounts[&watched.account].active().unwrap().client);
     let account = AccountId::of(client, asset);
     watched.bus.run(Command::OpenAccount { account, client, asset, person: MAKER }).await;
     account
@@ -110,7 +110,7 @@ async fn an_item_is_credited_also_if_a_plain_transfer_brings_it() {
     node.pay_item_unsafely(&apes, watched.address.as_str(), ape.item().unwrap());
     node.mine(CONFIRMATIONS);
     until_credited(&watched, 1).await;
-    watched.read(|state| assert_eq!(state.accounts[&account].claim().unwrap().total.units(), 1));
+    watched.read(|state| assert_eq!(state.accounts[&account].active().unwrap().total.units(), 1));
     watched.assert_replays().await;
     watching.kill();
 }
@@ -132,7 +132,7 @@ async fn an_expected_item_is_credited_among_thousands_of_others() {
     node.mine(CONFIRMATIONS);
     until_credited(&watched, 2).await;
     watched.read(|state| {
-        assert_eq!(state.accounts[&account].claim().unwrap().total.units(), 1);
+        assert_eq!(state.accounts[&account].active().unwrap().total.units(), 1);
         assert_eq!((state.deposits.len(), state.accounts.len()), (2, 2));
     });
     let ignored = watching.nodes.ignored().remove(&watched.network).unwrap();

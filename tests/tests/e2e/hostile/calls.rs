@@ -102,7 +102,7 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
         });
         change(policy);
     });
-    let client = ledger.state.accounts[&wallet.account].claim().unwrap().client;
+    let client = ledger.state.accounts[&wallet.account].active().unwrap().client;
     let token_account = AccountId::of(client, token());
     let (_, Command::SeeDeposit { deposit, seen: ether }, credit) = wallet.deposit_commands()
     else {

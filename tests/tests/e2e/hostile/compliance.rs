@@ -98,7 +98,7 @@ fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
 }
 
 fn client_of(ledger: &TestLedger, wallet: &TestWallet) -> ClientId {
-    ledger.state.accounts[&wallet.account].claim().unwrap().client
+    ledger.state.accounts[&wallet.account].active().unwrap().client
 }
 
 /// What the compliance server signs now. The signature is missing.

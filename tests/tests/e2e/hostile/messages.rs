@@ -166,7 +166,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     if is_accepted(&mut cluster, "message-book-transfer-without-account", hostile, harmless) {
         cluster.ledger.approve(proposal, &[CAT]);
         drop(cluster.reader(0));
-        let total = cluster.ledger.state.accounts[&attacker].claim().unwrap().total;
+        let total = cluster.ledger.state.accounts[&attacker].active().unwrap().total;
         panic!("account {attacker} got {total} litoshi, and approvers saw:\n{blind}");
     }
     for account in accounts.into_iter().chain([wallet.account]) {

@@ -80,7 +80,7 @@ pub(super) fn sweep(
     new: &TestWallet,
     coin: &Coin,
 ) -> MoveRequested {
-    let rotation = ledger.state.wallets[&old.id].holding().unwrap().rotation.clone();
+    let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
     let fee_cap = Amount::new(SWEEP_CAP);
     let intent = Intent { amount: coin.amount, fee_cap, ..sweep_intent(old, &new.address(CHANGE)) };

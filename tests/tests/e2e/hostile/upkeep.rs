@@ -61,7 +61,7 @@ fn receive(ledger: &mut TestLedger, wallet: &TestWallet) -> DepositId {
     let derived =
         AddressDerived { address: address.clone(), path: CLIENT, account: Some(wallet.account) };
     ledger.run(Command::DeriveAddress { wallet: wallet.id, derived });
-    let client = ledger.state.accounts[&wallet.account].claim().unwrap().client;
+    let client = ledger.state.accounts[&wallet.account].active().unwrap().client;
     let mut credit = |asset, account, amount| {
         let (_, Command::SeeDeposit { deposit, seen }, credited) = wallet.deposit_commands() else {
             unreachable!()

@@ -12,7 +12,7 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait, Wakeup, Worker, after},
 };
 use strongroom_domain::{
-    Intent, ProposalId, Recorded, RecordedEvent, Stream, Timestamp, TransferId,
+    Intent, ProposalId, RecordedEntry, RecordedEvent, Stream, Timestamp, TransferId,
     proposal::{Abandon, ProposedTransfer, RaiseFeeCap, Subject},
 };
 use strongroom_projections::{Filter, PROPOSALS, Projections, QueryError};
@@ -174,7 +174,7 @@ impl Job for OutboxWriter {
         let log = self.bus.read(|state| state.charter.in_force().map(|charter| charter.log.0))?;
         let entries = page.iter().map(recorded).collect::<Result<Vec<_>, _>>();
         let entries = entries.map_err(|error| StepError::Corrupt(error.to_string()))?;
-        let events = entries.iter().flat_map(Recorded::each);
+        let events = entries.iter().flat_map(RecordedEntry::each);
         let events: Vec<_> =
             events.filter(|recorded_event| endpoint.wants(recorded_event.event.kind())).collect();
         let proposed = self.proposed_transfers(&events).await?;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, Event, Refusal, ErrorCode, State, Stream, Timestamp,
     TransferId,
-    audit::Authorised,
+    audit::SignableAttempt,
     cancellation_cap,
     clearance::ClearanceEvent,
     reserves::ReservesEvent,
@@ -22,7 +22,7 @@ use strongroom_domain::{
         AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
     },
-    wallet::{Coin, SingleUse, WalletEvent},
+    wallet::{Utxo, SingleUse, WalletEvent},
 };
 
 /// A transfer and its wallets, as the log has them. [`check`] looks at the current attempt.
@@ -213,8 +213,8 @@ fn check_leaves_change(
     Ok(())
 }
 
-impl<'a> From<&Authorised<'a>> for TransferContext<'a> {
-    fn from(authorised: &Authorised<'a>) -> Self {
+impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
+    fn from(authorised: &SignableAttempt<'a>) -> Self {
         let attempts = authorised.attempts();
         let tokens = authorised.tokens();
         let from = AddressPath::OWN;
@@ -390,7 +390,7 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
 fn check_change(
     context: &TransferContext<'_>,
     attempt: u32,
-    change: &[Coin],
+    change: &[Utxo],
 ) -> Result<(), Refusal> {
     let returned = match context.attempts.complete.get(&attempt) {
         Some(SignedAttempt { signed, .. }) => {

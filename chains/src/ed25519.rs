@@ -11,7 +11,7 @@ use curve25519_dalek::{EdwardsPoint, Scalar, edwards::CompressedEdwardsY};
 use sha2::{Digest, Sha512};
 use strongroom_domain::{
     AddressPath,
-    key::{Custody, Protocol},
+    key::{KeyScheme, Protocol},
 };
 
 use crate::{KeyAddressError, KeyError, frost::KeyPath, hd::NoKey};
@@ -50,10 +50,10 @@ pub fn key_at(
     key: &[u8],
     path: AddressPath,
 ) -> Result<[u8; 32], KeyAddressError> {
-    let has_key = match protocol.custody() {
-        Custody::Shares => true,
-        Custody::Whole => path == AddressPath::OWN,
-        Custody::Cosigners => false,
+    let has_key = match protocol.scheme() {
+        KeyScheme::Shares => true,
+        KeyScheme::Whole => path == AddressPath::OWN,
+        KeyScheme::Cosigners => false,
     };
     if !has_key {
         return Err(NoKey::Protocol { protocol, path }.into());

@@ -3,8 +3,8 @@
 
 use crate::check_content;
 use strongroom_domain::{
-    Command, Event, Recorded, RecordedEvent, Refusal, State, Stream, Timestamp, UnreadableEntry,
-    audit::{Audited, Violation, decide_entry},
+    Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp, UnreadableEntry,
+    audit::{VerifiedState, Violation, decide_entry},
 };
 use strongroom_eventlog::{Chain, ChainError};
 
@@ -20,8 +20,8 @@ pub fn admit(
 /// Applies an entry if [`admit`] returns the same events, and calls `after_each` with the state after each event.
 /// The caller has verified the hash chain. After an error, `audited` must not be used any more.
 pub fn accept(
-    audited: &mut Audited,
-    recorded: &Recorded,
+    audited: &mut VerifiedState,
+    recorded: &RecordedEntry,
     after_each: impl FnMut(&State, RecordedEvent<'_>),
 ) -> Result<(), Violation> {
     audited.extend_each(recorded, check_content, after_each)
@@ -30,7 +30,7 @@ pub fn accept(
 /// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.
 pub struct LogVerifier {
     chain: Chain,
-    audited: Audited,
+    audited: VerifiedState,
 }
 
 /// Why a [`LogVerifier`] rejected an entry.
@@ -49,13 +49,13 @@ pub enum InvalidEntry {
 
 impl Default for LogVerifier {
     fn default() -> Self {
-        Self { chain: Chain::start(), audited: Audited::default() }
+        Self { chain: Chain::start(), audited: VerifiedState::default() }
     }
 }
 
 impl LogVerifier {
     /// Verifies and applies the next entry. After an error, the verifier must not be used any more.
-    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<Recorded, InvalidEntry> {
+    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<RecordedEntry, InvalidEntry> {
         self.extend_with(entry, payload, |_, _, _| ()).map(|(recorded, ())| recorded)
     }
 
@@ -65,17 +65,17 @@ impl LogVerifier {
         &mut self,
         entry: &[u8],
         payload: &[u8],
-        inspect: impl FnOnce(&State, &Recorded, &str) -> T,
-    ) -> Result<(Recorded, T), InvalidEntry> {
+        inspect: impl FnOnce(&State, &RecordedEntry, &str) -> T,
+    ) -> Result<(RecordedEntry, T), InvalidEntry> {
         let entry = self.chain.extend(entry, payload)?;
-        let recorded = Recorded::read(&entry, self.chain.head().leaf, payload)?;
+        let recorded = RecordedEntry::read(&entry, self.chain.head().leaf, payload)?;
         let inspected = inspect(self.audited.state(), &recorded, entry.actor);
         accept(&mut self.audited, &recorded, |_, _| ())?;
         Ok((recorded, inspected))
     }
 
     /// Returns the state after the last entry.
-    pub fn finish(self) -> Audited {
+    pub fn finish(self) -> VerifiedState {
         self.audited
     }
 }

@@ -15,9 +15,9 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, ErrorCode, State, Timestamp,
     TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
     transfer::TransferRequest,
-    wallet::{Coin, ActiveWallet, SingleUse},
+    wallet::{Utxo, ActiveWallet, SingleUse},
 };
 
 /// A chain family: networks with the same formats.
@@ -115,7 +115,7 @@ pub trait Family: Messages {
     }
 
     /// The change in a signed transaction that was checked before.
-    fn change(&self, _context: &Context<'_>, _raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
+    fn change(&self, _context: &Context<'_>, _raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         Ok(Vec::new())
     }
 
@@ -188,9 +188,9 @@ pub struct Sender<'a> {
 impl Sender<'_> {
     /// Refuses keys with cosigners, because an account has one key.
     pub(crate) fn check_account(&self) -> Result<(), TransactionError> {
-        match self.key.plan.protocol.custody() {
-            Custody::Shares | Custody::Whole => Ok(()),
-            Custody::Cosigners => Err(bad("an account has one key, and no cosigners")),
+        match self.key.plan.protocol.scheme() {
+            KeyScheme::Shares | KeyScheme::Whole => Ok(()),
+            KeyScheme::Cosigners => Err(bad("an account has one key, and no cosigners")),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 use strongroom_domain::{
     Address, AddressPath, Network,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -37,11 +37,11 @@ pub fn key_address(
     path: AddressPath,
 ) -> Result<Address, KeyAddressError> {
     let protocol = active.plan.protocol;
-    match protocol.custody() {
-        Custody::Shares | Custody::Whole => {
+    match protocol.scheme() {
+        KeyScheme::Shares | KeyScheme::Whole => {
             address_at(network, (protocol, active.public_key.as_slice()), path)
         }
-        Custody::Cosigners => {
+        KeyScheme::Cosigners => {
             let no_multisig = KeyAddressError::NoMultisig { network, path };
             let Ok(chain) = Chain::of(network) else { return Err(no_multisig) };
             let places = Places::of_key(active)?;

@@ -5,7 +5,7 @@
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
     Address, Network, Refusal, ErrorCode,
-    clearance::{About, Answered, Proof},
+    clearance::{ScreeningSubject, Answered, AddressOwnershipProof},
     statement,
 };
 
@@ -69,12 +69,12 @@ pub struct Message {
 /// Checks the signature by which a client has proven that an address is their own. Other
 /// answers of compliance have no signature.
 pub fn check_ownership(answered: &Answered) -> Result<(), Refusal> {
-    let (About::Address { network, address, client }, Some(proof)) =
+    let (ScreeningSubject::Address { network, address, client }, Some(proof)) =
         (&answered.about, &answered.proof)
     else {
         return Ok(());
     };
-    let Proof::Message { at, nonce, signature } = proof else { return Ok(()) };
+    let AddressOwnershipProof::Message { at, nonce, signature } = proof else { return Ok(()) };
     let text = statement::ownership(*client, *network, address, *at, *nonce);
     let verified = messages(*network)
         .and_then(|family| family.check_message(*network, address, &text, signature));

@@ -5,11 +5,11 @@ use crate::{Context, Family, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Network, Refusal, ErrorCode, Spends, State, Sums, Tokens, Txid,
+    AddressPath, Amount, Bytes, Network, Refusal, ErrorCode, Spends, State, AssetAmounts, Tokens, Txid,
     call::Function,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
-    wallet::{Coin, Funds, Tier},
+    wallet::{Utxo, Funds, Tier},
 };
 
 /// The planning of a family's transactions. Only the server uses it.
@@ -120,7 +120,7 @@ pub struct Payer {
     /// For each asset that the transfer takes, what the paying address can still get: internal
     /// moves bring it there from the wallet's other addresses, and change returns. For an internal
     /// move that nobody approves, only what it can spend now.
-    pub total: Sums,
+    pub total: AssetAmounts,
     /// The tokens that the current policy allows.
     pub tokens: Tokens,
     /// The payment must spend an output of each of these transactions, because they cancelled
@@ -193,7 +193,7 @@ impl Payer {
 /// The UTXOs that a payment or sweep can spend.
 pub(crate) struct Utxos<'a> {
     /// Final, and not reserved by a transfer.
-    pub(crate) free: Vec<Coin>,
+    pub(crate) free: Vec<Utxo>,
     /// [`Payer::spend_next`]. Empty for internal moves that nobody approves.
     needed: Vec<&'a Txid>,
 }
@@ -207,7 +207,7 @@ impl<'a> Utxos<'a> {
     }
 
     /// Returns one free output of each transaction in `needed`.
-    pub(crate) fn needed_coins(&self) -> Result<Vec<Coin>, PlanError> {
+    pub(crate) fn needed_coins(&self) -> Result<Vec<Utxo>, PlanError> {
         let free_output = |id: &&Txid| {
             let coin = self.free.iter().find(|coin| coin.outpoint.txid == **id).cloned();
             coin.ok_or_else(|| {
@@ -239,7 +239,7 @@ impl<'a> Stuck<'a> {
     }
 
     /// The UTXOs that every attempt of the transfer spends.
-    pub(crate) fn reserved(&self, context: &Context<'_>) -> Result<Vec<Coin>, PlanError> {
+    pub(crate) fn reserved(&self, context: &Context<'_>) -> Result<Vec<Utxo>, PlanError> {
         let transfer = self.attempts.request.intent.transfer;
         let reserved = context.holding.funds.coins()?.reserved.get(&transfer);
         Ok(reserved.into_iter().flat_map(|coins| coins.values().cloned()).collect())

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_credentials::{TokenId, TokenParts};
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, Refusal, ErrorCode,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     charter::{CharterText, FoundingSignature, Person},
     policy::Label,
     statement,
@@ -170,7 +170,7 @@ impl SignatureFile {
         let Some(token) = &self.token else { return Ok(None) };
         let person = self.founding.person;
         let text = token_statement(charter.log, &token.id, token.sha256);
-        let evidence = Evidence::Signature { signature: token.signature.clone() };
+        let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
         let entry = charter.people.iter().find(|entry| entry.id == person).filter(|entry| {
             entry.approval_key(&self.founding.key).is_some_and(|key| key.verify(&text, &evidence))
         });

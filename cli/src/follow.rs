@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_domain::{
-    Event, Intent, MAX_TOGETHER, ProposalId, Recorded, Stream, TransferId,
+    Event, Intent, MAX_TOGETHER, ProposalId, RecordedEntry, Stream, TransferId,
     call::{Call, Function},
     policy::Label,
     proposal::{Booking, ProposalEvent, Subject},
@@ -262,7 +262,7 @@ impl ApprovingProgram {
         ensure!(head == opened_at, "the server shows another entry than the statement names");
         let payload_root = Payload::parse(payload)?.root();
         ensure!(payload_root == entry.payload_root, "the server shows a false payload");
-        let events = Recorded::read(&entry, head.leaf, payload)?.events;
+        let events = RecordedEntry::read(&entry, head.leaf, payload)?.events;
         // An entry can open several proposals, but the signature counts only for the statement's.
         let subject = events.into_iter().find_map(|(stream, event)| {
             let Event::Proposal(ProposalEvent::Opened(opened)) = event else { return None };

@@ -19,7 +19,7 @@ use p256::elliptic_curve::sec1::ToEncodedPoint as _;
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes,
-    approval_key::{ApprovalKey as EnrolledKey, Evidence},
+    approval_key::{ApprovalKey as EnrolledKey, VoteEvidence},
 };
 use strongroom_secrets::{RefusedPin, SecretText};
 
@@ -108,7 +108,7 @@ impl TokenKey {
             }
         };
         let signature = Bytes(signed.map_err(call_failed("C_Sign"))?);
-        let evidence = Evidence::Signature { signature: signature.clone() };
+        let evidence = VoteEvidence::Signature { signature: signature.clone() };
         ensure!(
             self.public.verify(statement, &evidence),
             "the token made a wrong signature: check the token and its library"
@@ -274,7 +274,7 @@ mod tests {
 
     fn signs(key: &TokenKey) {
         let signature = key.sign(TEXT).unwrap();
-        let evidence = Evidence::Signature { signature };
+        let evidence = VoteEvidence::Signature { signature };
         assert!(key.public().verify(TEXT, &evidence));
         assert!(!key.public().verify("another text", &evidence));
     }

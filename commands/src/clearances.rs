@@ -12,7 +12,7 @@ use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
     charter::Role,
     check_deposit_observed,
-    clearance::{About, Check, Clearance, Party},
+    clearance::{ScreeningSubject, ScreeningCheck, Clearance, Party},
     clearance_status,
     deposit::Deposit,
     objection,
@@ -73,9 +73,9 @@ impl Job for Clearances {
                 let about =
                     |state: &State| state.clearances.get(&id).and_then(Clearance::about).cloned();
                 match self.0.read(about) {
-                    Some(About::Transfer(id)) => vec![Checked::Transfer(id)],
-                    Some(About::Deposit(id)) => vec![Checked::Deposit(id)],
-                    Some(About::Address { .. }) => self.items(),
+                    Some(ScreeningSubject::Transfer(id)) => vec![Checked::Transfer(id)],
+                    Some(ScreeningSubject::Deposit(id)) => vec![Checked::Deposit(id)],
+                    Some(ScreeningSubject::Address { .. }) => self.items(),
                     None => Vec::new(),
                 }
             }
@@ -133,7 +133,7 @@ impl Clearances {
         if now >= clear_by {
             return self.execute(Command::ExpireTransfer { transfer }).await;
         }
-        match self.0.read(|state| clearance_status(state, &About::Transfer(transfer), now))? {
+        match self.0.read(|state| clearance_status(state, &ScreeningSubject::Transfer(transfer), now))? {
             ClearanceStatus::Clear => self.execute(Command::ClearTransfer { transfer }).await,
             other @ (ClearanceStatus::Waits(_) | ClearanceStatus::Refused(_)) => {
                 Ok(Next::Wait(wait(&other).until(clear_by)))
@@ -152,7 +152,7 @@ impl Clearances {
             return Ok(Next::Wait(wait_for_observers(refusal)));
         }
         let now = self.0.now();
-        match self.0.read(|state| clearance_status(state, &About::Deposit(deposit), now))? {
+        match self.0.read(|state| clearance_status(state, &ScreeningSubject::Deposit(deposit), now))? {
             ClearanceStatus::Clear => {
                 let credit = Command::CreditDeposit { deposit, confirmations };
                 self.execute(credit).await
@@ -212,7 +212,7 @@ fn wait(clearing: &ClearanceStatus) -> Wait {
         ClearanceStatus::Waits(waits) => {
             let is_for_people = waits
                 .iter()
-                .any(|(check, party)| *party == Party::People && *check != Check::Lists);
+                .any(|(check, party)| *party == Party::People && *check != ScreeningCheck::Lists);
             (clearing.waiting().unwrap_or_default(), is_for_people)
         }
         ClearanceStatus::Refused(refusal) => (refusal.to_string(), true),

@@ -4,7 +4,7 @@
 use crate::{Bus, CommandError, checkpoints::Uncovered, signers::SignerCallError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{collections::BTreeSet, time::Duration};
-use strongroom_domain::{Recorded, State, Timestamp, UnreadableEntry};
+use strongroom_domain::{RecordedEntry, State, Timestamp, UnreadableEntry};
 use strongroom_rpc::ReadState;
 use strongroom_store::{Position, ReadError, Record, Subscription};
 use strongroom_worker::{Log, StepError, Wake};
@@ -69,7 +69,7 @@ async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
         };
         let mut streams = BTreeSet::new();
         for Record { entry, payload, .. } in batch {
-            match Recorded::streams(&payload) {
+            match RecordedEntry::streams(&payload) {
                 Ok(entry_streams) => streams.extend(entry_streams),
                 Err(reason) => {
                     return UnreadableEntry { position: entry.position, reason }.to_string();

@@ -60,10 +60,10 @@ pub use chain_nodes::ChainNodes;
 pub use clock::LogClock;
 pub use strongroom_worker as worker;
 
-use strongroom_domain::{Recorded, UnreadableEntry};
+use strongroom_domain::{RecordedEntry, UnreadableEntry};
 use strongroom_store::Record;
 
 /// Reads the command of an entry and its events.
-pub fn recorded(record: &Record) -> Result<Recorded, UnreadableEntry> {
-    Recorded::read(&record.entry.borrow(), record.leaf(), &record.payload)
+pub fn recorded(record: &Record) -> Result<RecordedEntry, UnreadableEntry> {
+    RecordedEntry::read(&record.entry.borrow(), record.leaf(), &record.payload)
 }

@@ -18,11 +18,11 @@ use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, Quote, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Budget, Command, Intent, MoveLimits, Network,
+    Address, AddressPath, Amount, Asset, Branch, FeeBudget, Command, Intent, MoveLimits, Network,
     Refusal, ErrorCode, State, Stream, Timestamp, Tokens, TransferId, WalletId,
     charter::Role,
     key::ActiveKey,
-    transfer::{Move, MoveRequested, Transfer, TransferRequest},
+    transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
     wallet::{AddressDerived, Funds, ActiveWallet, Wallet},
 };
 
@@ -212,7 +212,7 @@ pub fn suggested_total(state: &State, wallet: WalletId, fee_cap: Amount) -> Amou
     });
     let moves = u128::try_from(moves.unwrap_or(1).max(1)).unwrap_or(u128::MAX);
     let cost = Amount::new(fee_cap.units().saturating_mul(moves).saturating_mul(2));
-    let earlier = state.budgets.get(&wallet).map_or(Amount::ZERO, Budget::authorised);
+    let earlier = state.budgets.get(&wallet).map_or(Amount::ZERO, FeeBudget::authorised);
     cost.checked_add(earlier).unwrap_or(cost)
 }
 
@@ -371,7 +371,7 @@ impl Pending {
     fn of(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
         let mut pending = Self { moving: BTreeSet::new(), approved: false, any: false };
         // If a move brings gas, this is the address that gets it, otherwise the one that pays.
-        let address = |request: &TransferRequest, internal: &Move| {
+        let address = |request: &TransferRequest, internal: &InternalTransfer| {
             let to = from.addresses.get(&request.intent.destination).map(|derived| derived.path);
             let is_gas = internal.to == wallet && internal.from == AddressPath::OWN;
             to.filter(|_| is_gas).unwrap_or(internal.from)
@@ -480,7 +480,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         ..own_intent(input, limits, asset, amount, destination)
     };
     let internal =
-        Move { from: load.from, to, rotation: limits.rotation, utxos: coins, allows: None };
+        InternalTransfer { from: load.from, to, rotation: limits.rotation, utxos: coins, allows: None };
     let requested = MoveRequested { intent, internal };
     Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
 }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     AccountId, Amount, ClientId, PersonId, ProposalId, Refusal, ErrorCode, State,
     freeze::FreezeScope,
     policy::Label,
-    proposal::{ProposedTransfer, Subject, Unusual},
+    proposal::{ProposedTransfer, Subject, TransferAnomaly},
     statement::Answer,
 };
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
@@ -84,10 +84,10 @@ fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
 pub(super) fn unusual(proposal: &Row) -> String {
     let facts = proposed_transfer(proposal).map(|transfer| transfer.unusual).unwrap_or_default();
     let words = facts.iter().map(|fact| match fact {
-        Unusual::FirstPayment => "first payment there",
-        Unusual::LargestAmount { .. } => "largest so far",
-        Unusual::UnknownAmounts => "earlier amounts unknown",
-        Unusual::NewDestination { .. } => "new address",
+        TransferAnomaly::FirstPayment => "first payment there",
+        TransferAnomaly::LargestAmount { .. } => "largest so far",
+        TransferAnomaly::UnknownAmounts => "earlier amounts unknown",
+        TransferAnomaly::NewDestination { .. } => "new address",
     });
     words.collect::<Vec<_>>().join(", ")
 }

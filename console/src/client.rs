@@ -8,7 +8,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Asset, Branch, ClientId, Network, WalletId, freeze::FreezeScope, labels::Labelled, next_path,
+    Asset, Branch, ClientId, Network, WalletId, freeze::FreezeScope, labels::LabelTarget, next_path,
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, CLIENTS, DEPOSITS, FREEZES, Filter, Page as RowRange, Row, TRANSFERS,
@@ -207,7 +207,7 @@ fn wallet_options(
         wallets.sort_by_key(|(id, tier)| (Some(*id) != current, *tier));
         let options = wallets.into_iter().map(|(id, tier)| {
             let value = id.to_string();
-            let label = state.labels.of(Labelled::Wallet(id));
+            let label = state.labels.of(LabelTarget::Wallet(id));
             let label = label.map_or_else(|| format!("…{}", short_id(&value)), ToString::to_string);
             let words = format!("{label} ({})", tier.name());
             Choice { value, words }

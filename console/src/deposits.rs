@@ -4,7 +4,7 @@ use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Amount, Asset, ClearanceStatus,
-    clearance::{About, Party},
+    clearance::{ScreeningSubject, Party},
     clearance_status,
 };
 use strongroom_projections::{DEPOSITS, Filter, Row};
@@ -91,7 +91,7 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
         return false;
     }
     let Ok(id) = row.text("deposit").parse() else { return false };
-    let about = About::Deposit(id);
+    let about = ScreeningSubject::Deposit(id);
     match context.state(|state| clearance_status(state, &about, context.now)) {
         Ok(ClearanceStatus::Refused(_)) => true,
         Ok(ClearanceStatus::Waits(waits)) => {

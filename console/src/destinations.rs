@@ -7,7 +7,7 @@ use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Address, Amount, Asset, Network,
     charter::CharterInForce,
-    policy::{Demand, Destination, Policy, Scope},
+    policy::{RuleEffect, Destination, Policy, Scope},
 };
 use strongroom_projections::{DESTINATIONS, Row};
 
@@ -113,8 +113,8 @@ fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut Destina
     let dates = charter.destinations_since.get(&line.network);
     let Some(since) = dates.and_then(|dates| dates.get(&destination.address)) else { return };
     let usable_at = since.plus_seconds(policy.cooling_off_s());
-    let permitted = scopes(policy, &Demand::Permit, destination);
-    let forbidden = scopes(policy, &Demand::Forbid, destination);
+    let permitted = scopes(policy, &RuleEffect::Permit, destination);
+    let forbidden = scopes(policy, &RuleEffect::Forbid, destination);
     // These scopes are known to select the destination, by its label or as `allowlisted`.
     let forbids_all = |scope: &&Scope| {
         let destinations = scope.destinations.clone();
@@ -137,7 +137,7 @@ fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut Destina
 }
 
 /// The scopes of the rules with this demand that can apply to a payment to the destination.
-fn scopes<'a>(policy: &'a Policy, demand: &Demand, destination: &Destination) -> Vec<&'a Scope> {
+fn scopes<'a>(policy: &'a Policy, demand: &RuleEffect, destination: &Destination) -> Vec<&'a Scope> {
     let network = &destination.network;
     let rules = policy.rules.iter().filter(|rule| rule.demand == *demand);
     let can_apply = |scope: &&Scope| {

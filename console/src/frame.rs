@@ -19,7 +19,7 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{
-    PersonId, State, Timestamp, Tokens, charter::Role, labels::Labelled, policy::Policy,
+    PersonId, State, Timestamp, Tokens, charter::Role, labels::LabelTarget, policy::Policy,
 };
 use strongroom_projections::{CLIENTS, Row, WALLETS};
 use strongroom_service::clock;
@@ -142,7 +142,7 @@ impl PageContext {
         self.state(|state| read(&state.charter.in_force().ok()?.policy))
     }
 
-    pub(super) fn label(&self, labelled: Labelled) -> Option<String> {
+    pub(super) fn label(&self, labelled: LabelTarget) -> Option<String> {
         self.state(|state| state.labels.of(labelled).map(ToString::to_string))
     }
 

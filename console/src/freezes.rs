@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use strongroom_api::failure::Failure;
-use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::Labelled, proposal::Unfreeze};
+use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::LabelTarget, proposal::Unfreeze};
 use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
@@ -180,8 +180,8 @@ impl PageContext {
 /// The label of the client or wallet that a freeze covers, or the report's words.
 pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
     let labelled = match row.read::<FreezeScope>("scope") {
-        Ok(FreezeScope::Client(id)) => Labelled::Client(id),
-        Ok(FreezeScope::Wallet(id)) => Labelled::Wallet(id),
+        Ok(FreezeScope::Client(id)) => LabelTarget::Client(id),
+        Ok(FreezeScope::Wallet(id)) => LabelTarget::Wallet(id),
         Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
         Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
     };

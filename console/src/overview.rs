@@ -7,7 +7,7 @@ use std::{
 
 use askama::Template;
 use strongroom_api::{application::views::TrialBalance, failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::Labelled};
+use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget};
 use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 
 use crate::{
@@ -247,8 +247,8 @@ fn frozen_sentence(context: &PageContext, freezes: &[Row]) -> String {
         _ if scopes.contains(&FreezeScope::Everything) => {
             return "All withdrawals are frozen.".to_owned();
         }
-        [FreezeScope::Wallet(wallet)] => context.label(Labelled::Wallet(*wallet)),
-        [FreezeScope::Client(client)] => context.label(Labelled::Client(*client)),
+        [FreezeScope::Wallet(wallet)] => context.label(LabelTarget::Wallet(*wallet)),
+        [FreezeScope::Client(client)] => context.label(LabelTarget::Client(*client)),
         _ => None,
     };
     label.map_or_else(

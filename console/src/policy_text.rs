@@ -4,7 +4,7 @@
 use askama::Template;
 use strongroom_domain::{
     Amount, PersonId,
-    labels::Labelled,
+    labels::LabelTarget,
     policy::{CENTS, Policy},
     statement::{PolicyDifference, policy_differences},
 };
@@ -105,9 +105,9 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
         return Some(name.to_string());
     }
     let candidates = [
-        ("read-accounts", Labelled::Client(id.parse().ok()?)),
-        ("read-accounts", Labelled::Account(id.parse().ok()?)),
-        ("read-wallets", Labelled::Wallet(id.parse().ok()?)),
+        ("read-accounts", LabelTarget::Client(id.parse().ok()?)),
+        ("read-accounts", LabelTarget::Account(id.parse().ok()?)),
+        ("read-wallets", LabelTarget::Wallet(id.parse().ok()?)),
     ];
     let may_read = |operation: &str| context.caller.clients.is_none() && context.may(operation);
     let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(operation));

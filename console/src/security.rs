@@ -10,7 +10,7 @@ use strongroom_api::{
     rest::Problem,
 };
 use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
-use strongroom_domain::{SignerId, Timestamp, labels::Labelled};
+use strongroom_domain::{SignerId, Timestamp, labels::LabelTarget};
 use strongroom_projections::{FREEZES, Filter, REFUSALS, Report, Row, SIGNERS};
 use uuid::Uuid;
 
@@ -136,7 +136,7 @@ fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec
 
 /// Names the background job, and what waits.
 fn alarm_subject(context: &PageContext, alarm: &views::Alarm) -> String {
-    let subject = readable_subject(&alarm.subject, |id| context.label(Labelled::Signer(id)));
+    let subject = readable_subject(&alarm.subject, |id| context.label(LabelTarget::Signer(id)));
     format!("{}: {subject}", words(&alarm.job))
 }
 

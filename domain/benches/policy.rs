@@ -18,11 +18,11 @@ use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, Tokens, TransferId,
     WalletId,
     policy::{
-        AllowlistDates, Approvals, Case, Demand, Destination, Facts, FeeCap, Groups, Label,
+        AllowlistDates, Approvals, PolicyInput, RuleEffect, Destination, PolicyContext, FeeCap, Groups, Label,
         LimitPer, Policy, PolicyRule, Requirement, Scope, Velocity, VelocityLimit,
     },
     price::Prices,
-    usage::{Requested, Usage},
+    usage::{CountedRequest, Usage},
     wallet::Tier,
 };
 use uuid::Uuid;
@@ -46,10 +46,10 @@ fn label(text: &str) -> Label {
 fn policy(rules: usize) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX >> 1) };
     let demand = |n: usize| match n % 4 {
-        0 => Demand::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, max }),
-        1 => Demand::Permit,
-        2 => Demand::FeeCap(FeeCap { asset: LTC, max: Amount::new(10) }),
-        _ => Demand::Approvals(Approvals {
+        0 => RuleEffect::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, max }),
+        1 => RuleEffect::Permit,
+        2 => RuleEffect::FeeCap(FeeCap { asset: LTC, max: Amount::new(10) }),
+        _ => RuleEffect::Approvals(Approvals {
             require: vec![Requirement { approvals: 2, group: label("desk") }],
         }),
     };
@@ -113,7 +113,7 @@ impl TestTransfer {
         let mut usage = Usage::default();
         let mut list = Vec::new();
         for n in 0..past {
-            usage.count(Requested {
+            usage.count(CountedRequest {
                 transfer: TransferId(id(n)),
                 time: after(n),
                 wallet: intent.wallet,
@@ -147,7 +147,7 @@ impl TestTransfer {
     }
 
     fn ask(&self, policy: &Policy) -> usize {
-        let decision = policy.evaluate(&Case {
+        let decision = policy.evaluate(&PolicyInput {
             intent: &self.intent,
             maker: PersonId(id(9)),
             client: ClientId(id(5)),
@@ -156,7 +156,7 @@ impl TestTransfer {
             at: self.at,
             priced: None,
             refills: None,
-            facts: Facts {
+            facts: PolicyContext {
                 groups: &self.groups,
                 destinations_since: &self.since,
                 usage: &self.usage,

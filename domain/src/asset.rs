@@ -2,7 +2,7 @@
 //! (NFTs) that the policy admits. An asset's name contains no contract, because people read it.
 //! Only the policy says which contract is meant.
 
-use crate::{Address, Amount, Network, TextError, item::Item, text::as_text};
+use crate::{Address, Amount, Network, TextError, item::NftId, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -17,11 +17,11 @@ pub struct Asset {
     /// `None` for the native coins.
     token: Option<Symbol>,
     /// The item's number. `None` for a collection itself, because wallets hold only its items, and for all other assets.
-    item: Option<Item>,
+    item: Option<NftId>,
 }
 
 /// Amounts by asset. A missing entry means zero.
-pub type Sums = BTreeMap<Asset, Amount>;
+pub type AssetAmounts = BTreeMap<Asset, Amount>;
 
 /// The names of reports' counters contain those of assets, and have at most 40 characters. So symbols are short.
 const MAX_SYMBOL_CHARS: usize = 12;
@@ -64,12 +64,12 @@ impl Asset {
 
     /// An item of this collection.
     #[must_use]
-    pub const fn with_item(self, item: Item) -> Self {
+    pub const fn with_item(self, item: NftId) -> Self {
         Self { item: Some(item), ..self }
     }
 
     /// The number of an item in its collection. `None` for all other assets.
-    pub const fn item(self) -> Option<Item> {
+    pub const fn item(self) -> Option<NftId> {
         self.item
     }
 
@@ -117,7 +117,7 @@ impl FromStr for Asset {
         };
         let (name, item) = match text.split_once('#') {
             None => (text, None),
-            Some((name, number)) => (name, Some(Item::read(number).ok_or_else(refuse)?)),
+            Some((name, number)) => (name, Some(NftId::read(number).ok_or_else(refuse)?)),
         };
         let (network, symbol) = name.split_once('/').ok_or_else(refuse)?;
         let network: Network = network.parse().map_err(|_| refuse())?;

@@ -16,7 +16,7 @@ pub fn max_move_cost(amount: Amount) -> Amount {
 /// What moves were authorised to cost, in one rotation or on one day. Costs that the server reports
 /// later don't count, because it could report less.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Budget {
+pub struct FeeBudget {
     /// Days since 1970 (UTC). 0 for a rotation.
     day: u64,
     /// Cost of the moves that are over.
@@ -45,7 +45,7 @@ impl Move {
 /// A day in microseconds, as timestamps count.
 const DAY_US: u64 = 86_400_000_000;
 
-impl Budget {
+impl FeeBudget {
     /// Begins a new day if `at` is in one. Moves that are not over count on the new day too.
     #[must_use]
     pub fn on(self, at: Timestamp) -> Self {
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn a_new_day_begins_with_the_moves_that_are_not_over() {
         let at = |day: u64| Timestamp::from_micros(day.saturating_mul(DAY_US));
-        let mut budget = Budget::default().on(at(3));
+        let mut budget = FeeBudget::default().on(at(3));
         for (n, cost) in [(1, 30), (2, 50)] {
             budget.begin(id(n), Amount::new(60));
             budget.attempt(id(n), Amount::new(cost), FundsModel::Nonces);
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn reopened_moves_are_cancelled_as_far_as_the_total_allows() {
-        let mut budget = Budget::default();
+        let mut budget = FeeBudget::default();
         for n in 1..=3 {
             budget.reopen(id(n), Amount::new(60));
         }
@@ -165,7 +165,7 @@ mod tests {
     /// After that, it counts at its highest fee.
     #[test]
     fn a_move_counts_at_its_cap_until_it_is_over() {
-        let mut budget = Budget::default();
+        let mut budget = FeeBudget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));
         assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().rule, ErrorCode::Budget);
@@ -184,7 +184,7 @@ mod tests {
         for (funds, cost) in
             [(FundsModel::Outputs, 10), (FundsModel::Plain, 16), (FundsModel::Expiring, 16)]
         {
-            let mut budget = Budget::default();
+            let mut budget = FeeBudget::default();
             budget.begin(id(1), Amount::new(60));
             for cost in [5, 10, 1] {
                 budget.attempt(id(1), Amount::new(cost), funds);

@@ -14,7 +14,7 @@ use crate::{
     AccountId, Amount, Asset, Intent, Refusal, ErrorCode, State, Txid, WalletId, decision,
     observation::{ChainFact, Observations},
     transfer::{Transfer, TransferEvent, TransferRequest},
-    wallet::{Coin, OutPoint, Wallet, tokens_in},
+    wallet::{Utxo, OutPoint, Wallet, tokens_in},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,7 @@ impl<'a> FinalTransaction<'a> {
         let request = &attempts.request;
         let Intent { transfer: id, account, wallet, asset, amount, fee_cap, .. } = request.intent;
         let coins = wallets.get(&wallet)?.active().ok()?.funds.coins().ok()?.reserved.get(&id)?;
-        let add = |sum: Amount, coin: &Coin| sum.checked_add(coin.amount);
+        let add = |sum: Amount, coin: &Utxo| sum.checked_add(coin.amount);
         let mut reserved = tokens_in(coins.values());
         reserved
             .insert(asset.network().native_asset(), coins.values().try_fold(Amount::ZERO, add)?);

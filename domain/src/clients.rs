@@ -3,7 +3,7 @@
 
 use crate::{
     Aggregate, ClientId, Corrupt, Digest, PersonId, ProposalId, Refusal, Timestamp,
-    charter::Signed, event::events, policy::Label,
+    charter::ServiceAccountSignature, event::events, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ events! {
         /// Commitment to the evidence, which only the compliance server has.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub record: Option<Digest>,
-        pub author: Author,
+        pub author: ClientStatusAuthor,
     }
 }
 
@@ -45,13 +45,13 @@ pub enum ClientStatus {
 /// Who set a status.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Author {
+pub enum ClientStatusAuthor {
     /// The quorum for compliance.
     Officers { proposal: ProposalId },
     /// One compliance officer, who can only make it stricter.
     Officer(PersonId),
     /// The compliance server, if the policy lets it assign the lowest class.
-    Server(Signed),
+    Server(ServiceAccountSignature),
 }
 
 /// Every client with a status. All others have only applied.

@@ -5,7 +5,7 @@ use crate::{
     AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network, PersonId,
     ProposalId, SignerId, Timestamp, TransferId, WalletId,
     account::NameRequested,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     charter::{Founded, LogResumed},
     clearance, clients,
     deposit::{BlockRef, DepositSeen},
@@ -14,7 +14,7 @@ use crate::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
     },
-    labels::Labelled,
+    labels::LabelTarget,
     lists,
     observation::Observation,
     policy::{Label, Policy},
@@ -25,7 +25,7 @@ use crate::{
     statement::Answer,
     subjects,
     transfer::{self, AttemptAuthorised, AttemptRefused, AttemptSigned},
-    wallet::{AddressDerived, Coin, OutPoint, Tier},
+    wallet::{AddressDerived, Utxo, OutPoint, Tier},
 };
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ pub enum Command {
         /// The approver's public key.
         key: Bytes,
         /// Proves that the approver signed the statement.
-        evidence: Evidence,
+        evidence: VoteEvidence,
     },
     /// Records that a person approved several transfers and bookings with one signature.
     ApproveTogether {
@@ -61,7 +61,7 @@ pub enum Command {
         /// The approver's public key.
         key: Bytes,
         /// Proves that the approver signed the statement about all of them. The events don't repeat it.
-        evidence: Evidence,
+        evidence: VoteEvidence,
     },
     /// Withdraws a proposal, and the request that it is about.
     CancelProposal { proposal: ProposalId, person: PersonId },
@@ -159,7 +159,7 @@ pub enum Command {
     /// Retires the key of a rotated wallet in which nothing is worth a sweep any more.
     RetireKey { wallet: WalletId },
     /// Gives a wallet, a signer, a client or an account a label, without a quorum.
-    ChangeLabel { labelled: Labelled, label: Label, person: PersonId },
+    ChangeLabel { labelled: LabelTarget, label: Label, person: PersonId },
 
     // Transfers, until they are approved.
     /// Asks for a payment. The policy decides who must approve it.
@@ -217,7 +217,7 @@ pub enum Command {
         transfer: TransferId,
         confirmed: transfer::Confirmed,
         /// The UTXOs that came back to the wallet.
-        change: Vec<Coin>,
+        change: Vec<Utxo>,
     },
     /// Records that a reorganisation removed the block of a confirmed payment.
     ReorganiseTransfer { transfer: TransferId },
@@ -246,7 +246,7 @@ pub enum Command {
         transfer: TransferId,
         abandoned: transfer::Abandoned,
         /// The UTXOs that came back to the wallet.
-        change: Vec<Coin>,
+        change: Vec<Utxo>,
     },
 
     // Deposits.

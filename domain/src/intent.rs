@@ -2,7 +2,7 @@
 //! nonces and fee rates are chosen later, for each attempt.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Digest, Network, Refusal, ErrorCode, Sums, Timestamp, TransferId,
+    AccountId, Address, Amount, Asset, Digest, Network, Refusal, ErrorCode, AssetAmounts, Timestamp, TransferId,
     WalletId, call::Call, policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -117,18 +117,18 @@ impl Intent {
     }
 
     /// The most that can leave the wallet, including the fee.
-    pub fn set_aside(&self) -> Result<Sums, Refusal> {
+    pub fn set_aside(&self) -> Result<AssetAmounts, Refusal> {
         let fee = if self.includes_fee { Amount::ZERO } else { self.fee_cap };
         self.leaves(self.amount, fee)
     }
 
     /// The highest fee, without the amount.
-    pub fn fee_alone(&self) -> Sums {
+    pub fn fee_alone(&self) -> AssetAmounts {
         [(self.network().native_asset(), self.fee_cap)].into()
     }
 
     /// What leaves the wallet if `paid` reaches the destination and the network takes `fee`.
-    pub fn leaves(&self, paid: Amount, fee: Amount) -> Result<Sums, Refusal> {
+    pub fn leaves(&self, paid: Amount, fee: Amount) -> Result<AssetAmounts, Refusal> {
         if !self.asset.is_native() {
             return Ok([(self.asset, paid), (self.network().native_asset(), fee)].into());
         }

@@ -5,9 +5,9 @@ use std::fmt;
 
 /// An item's number in its contract, with the most significant byte first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Item(pub [u8; 32]);
+pub struct NftId(pub [u8; 32]);
 
-impl Item {
+impl NftId {
     /// Reads decimal digits. A number has one spelling, so no other digit follows a zero at the beginning.
     pub(crate) fn read(text: &str) -> Option<Self> {
         if text.is_empty() || (text.starts_with('0') && text != "0") {
@@ -37,7 +37,7 @@ impl Item {
     }
 }
 
-impl fmt::Display for Item {
+impl fmt::Display for NftId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         let mut digits = Vec::new();
@@ -54,7 +54,7 @@ impl fmt::Display for Item {
     }
 }
 
-impl fmt::Debug for Item {
+impl fmt::Debug for NftId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
@@ -73,12 +73,12 @@ mod tests {
     fn a_number_has_one_spelling_and_at_most_256_bits() {
         let mut small = [0; 32];
         (small[30], small[31]) = (0x1e, 0x7c);
-        assert_eq!(Item::read("7804"), Some(Item(small)));
-        assert_eq!(Item::read(HIGHEST), Some(Item([0xff; 32])));
+        assert_eq!(NftId::read("7804"), Some(NftId(small)));
+        assert_eq!(NftId::read(HIGHEST), Some(NftId([0xff; 32])));
         let above = HIGHEST.replace("935", "936");
         for wrong in ["", "-1", "+1", "007", "1.0", "0x1", "a", " 1", &above, &format!("{above}0")]
         {
-            assert_eq!(Item::read(wrong), None, "{wrong}");
+            assert_eq!(NftId::read(wrong), None, "{wrong}");
         }
     }
 
@@ -87,7 +87,7 @@ mod tests {
         fn every_number_is_read_as_it_is_written(bytes in any::<[u8; 32]>(), zeros in 0..=32_usize) {
             let mut number = bytes;
             number[..zeros].fill(0);
-            prop_assert_eq!(Item::read(&Item(number).to_string()), Some(Item(number)));
+            prop_assert_eq!(NftId::read(&NftId(number).to_string()), Some(NftId(number)));
         }
     }
 }

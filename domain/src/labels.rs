@@ -16,7 +16,7 @@ events! {
 
     /// Something has its first label, or another one.
     pub struct LabelChanged = "label.changed" {
-        pub labelled: Labelled,
+        pub labelled: LabelTarget,
         /// Never a person's name, because the log is never erased.
         pub label: Label,
         /// `None` if it needed no quorum.
@@ -27,14 +27,14 @@ events! {
 
 /// What can have a label. Its text is `wallet-<id>`, and so on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Labelled {
+pub enum LabelTarget {
     Wallet(WalletId),
     Signer(SignerId),
     Client(ClientId),
     Account(AccountId),
 }
 
-impl Labelled {
+impl LabelTarget {
     pub const fn kind(self) -> &'static str {
         match self {
             Self::Wallet(_) => "wallet",
@@ -63,13 +63,13 @@ impl Labelled {
     }
 }
 
-impl fmt::Display for Labelled {
+impl fmt::Display for LabelTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.kind(), self.id())
     }
 }
 
-impl FromStr for Labelled {
+impl FromStr for LabelTarget {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
@@ -89,25 +89,25 @@ impl FromStr for Labelled {
     }
 }
 
-as_text!(Labelled);
+as_text!(LabelTarget);
 
 /// All present and former labels.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Labels {
     /// By the number of the change that gave the label, counted from 1.
-    given: BTreeMap<Labelled, BTreeMap<u64, Label>>,
+    given: BTreeMap<LabelTarget, BTreeMap<u64, Label>>,
     /// The number of changes so far.
     changes: u64,
 }
 
 impl Labels {
     /// The present label.
-    pub fn of(&self, labelled: Labelled) -> Option<&Label> {
+    pub fn of(&self, labelled: LabelTarget) -> Option<&Label> {
         self.given.get(&labelled)?.last_key_value().map(|(_, label)| label)
     }
 
     /// Everything that has a label, with the present one. Wallets and signers come first.
-    pub fn all(&self) -> impl Iterator<Item = (Labelled, &Label)> {
+    pub fn all(&self) -> impl Iterator<Item = (LabelTarget, &Label)> {
         self.given.iter().filter_map(|(labelled, labels)| {
             let (_, present) = labels.last_key_value()?;
             Some((*labelled, present))
@@ -120,7 +120,7 @@ impl Labels {
     }
 
     /// The label that something had after this change.
-    pub fn after(&self, change: Option<u64>, labelled: Labelled) -> Option<&Label> {
+    pub fn after(&self, change: Option<u64>, labelled: LabelTarget) -> Option<&Label> {
         self.given.get(&labelled)?.range(..=change?).next_back().map(|(_, label)| label)
     }
 }

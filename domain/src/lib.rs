@@ -38,7 +38,7 @@
 //! - [`State`]: what results from all events
 //! - [`policy`]: what an institution demands of transfers
 //! - [`transfer`], [`wallet`], [`account`], [`key`]: the rules of a single one
-//! - [`audit::Audited`]: decides every command again, for signers and auditors
+//! - [`audit::VerifiedState`]: decides every command again, for signers and auditors
 //!
 //! Terms are defined in `docs/glossary.md`.
 
@@ -101,8 +101,8 @@ pub use actor::Actor;
 pub use address::{Address, AddressError, AddressPath, Branch, GAP_LIMIT};
 pub use aggregate::{Aggregate, Corrupt};
 pub use amount::{Amount, Rounding};
-pub use asset::{Asset, Sums, Token, TokenId, Tokens};
-pub use budget::{Budget, max_move_cost};
+pub use asset::{Asset, AssetAmounts, Token, TokenId, Tokens};
+pub use budget::{FeeBudget, max_move_cost};
 pub use bytes::Bytes;
 pub use cancellation::Cancellations;
 pub use chain_ids::{BlockHash, Txid};
@@ -124,10 +124,10 @@ pub use id::{
     ProposalId, SignerId, SubjectId, TransferId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
-pub use item::Item;
+pub use item::NftId;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
-pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
+pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{Refusal, ErrorCode};
 pub use state::State;
 pub use stream::Stream;

@@ -6,7 +6,7 @@
 
 use crate::{
     Address, Aggregate, Corrupt, Digest, ProposalId, Refusal, ErrorCode, Timestamp,
-    charter::Signed,
+    charter::ServiceAccountSignature,
     event::events,
     policy::{Label, ListRules},
 };
@@ -36,7 +36,7 @@ events! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub after: Option<Timestamp>,
         /// The compliance server's signature of [`crate::statement::list_read`].
-        pub signed: Signed,
+        pub signed: ServiceAccountSignature,
     }
 
     /// Compliance officers accepted a file that is older than the last one, or lacks many of its entries.
@@ -55,7 +55,7 @@ const MAX_LOSS_DIVISOR: u64 = 20;
 
 /// Every list, as it was last read.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Lists {
+pub struct SanctionsLists {
     known: BTreeMap<Label, LastRead>,
     /// The lists that name each address.
     named_by: BTreeMap<Address, BTreeSet<Label>>,
@@ -87,7 +87,7 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::ListInvalid.refuse(reason)
 }
 
-impl Lists {
+impl SanctionsLists {
     pub fn known(&self) -> &BTreeMap<Label, LastRead> {
         &self.known
     }
@@ -152,7 +152,7 @@ impl Lists {
     }
 }
 
-impl Aggregate for Lists {
+impl Aggregate for SanctionsLists {
     const KIND: &'static str = "lists";
     type Command = Command;
     type Event = ListEvent;

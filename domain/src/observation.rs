@@ -5,7 +5,7 @@
 pub use crate::reconciliation::Observed;
 use crate::{
     DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId,
-    charter::Signed, transfer::Transfer,
+    charter::ServiceAccountSignature, transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -38,7 +38,7 @@ pub enum ChainFact {
 pub struct Observation {
     pub facts: BTreeSet<ChainFact>,
     /// Over [`crate::statement::observation`].
-    pub signed: Signed,
+    pub signed: ServiceAccountSignature,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use crate::{
 use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Recorded {
+pub struct RecordedEntry {
     pub head: Head,
     /// When the server decided the command, by its clock.
     pub time: Timestamp,
@@ -55,7 +55,7 @@ pub enum Unreadable {
     Spelling,
 }
 
-impl Recorded {
+impl RecordedEntry {
     /// Decodes the payload of an entry. The caller has verified the entry, the payload and `leaf`
     /// with `ledger`.
     pub fn read(
@@ -118,7 +118,7 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
     let events = elements.zip(1..).map(|(element, number)| decode_event(element, number));
     let events = events.collect::<Result<Vec<_>, _>>()?;
     check_edition_is_known(&events)?;
-    let is_canonical = Recorded::payload(&command, &events).is_ok_and(|written| written == bytes);
+    let is_canonical = RecordedEntry::payload(&command, &events).is_ok_and(|written| written == bytes);
     if is_canonical { Ok((command, events)) } else { Err(Unreadable::Spelling) }
 }
 

@@ -5,14 +5,14 @@
 //! transfers. What is over is forgotten after about a week (`closed.rs`).
 
 use crate::{
-    AccountId, Address, Aggregate as _, Amount, Asset, Budget, Cancellations, ClearanceId,
+    AccountId, Address, Aggregate as _, Amount, Asset, FeeBudget, Cancellations, ClearanceId,
     ClientId, Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network,
-    PaymentRequest, PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream,
+    PaymentRequest, PersonId, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream,
     Timestamp, Tokens, TransferId, WalletId,
     account::{Account, AccountEvent, ActiveAccount, AccountTotals},
     call::Allowance,
     charter::Charter,
-    clearance::{About, Clearance},
+    clearance::{ScreeningSubject, Clearance},
     clients::Clients,
     closed::{ClosedItem, ClosedItems, FORGOTTEN_AT_ONCE},
     counterparties::Counterparties,
@@ -20,7 +20,7 @@ use crate::{
     freeze::Freezes,
     key::Key,
     labels::Labels,
-    lists::Lists,
+    lists::SanctionsLists,
     observation::ChainFact,
     policy::Policy,
     price::Prices,
@@ -28,7 +28,7 @@ use crate::{
     reconciliation::Reconciliation,
     reserves::{Reserves, ReservesEvent},
     signer::Signer,
-    subjects::Subjects,
+    subjects::DataSubjects,
     transfer::{
         AttemptFound, AttemptSigned, Attempts, MoveRequested, PaidDestinations, Transfer,
         TransferEvent, TransferRequest,
@@ -96,9 +96,9 @@ pub struct State {
     /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
     pub allowances: BTreeMap<TransferId, Allowance>,
     /// What the sweeps of each rotated wallet were authorised to cost.
-    pub budgets: BTreeMap<WalletId, Budget>,
+    pub budgets: BTreeMap<WalletId, FeeBudget>,
     /// What upkeep was authorised to cost on each network, on the last day that had any.
-    pub upkeep: BTreeMap<Network, Budget>,
+    pub upkeep: BTreeMap<Network, FeeBudget>,
     /// Also contains settled deposits, for a week, and until one is in a higher block.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
@@ -117,10 +117,10 @@ pub struct State {
     pub clearances: BTreeMap<ClearanceId, Clearance>,
     pub freezes: Freezes,
     pub prices: Prices,
-    pub lists: Lists,
+    pub lists: SanctionsLists,
     pub clients: Clients,
     pub counterparties: Counterparties,
-    pub subjects: Subjects,
+    pub subjects: DataSubjects,
     /// Every difference that nobody has resolved.
     pub reconciliation: Reconciliation,
     pub reserves: Reserves,
@@ -136,7 +136,7 @@ pub struct State {
 
 impl State {
     /// Applies the next entry. The caller has verified the hash chain.
-    pub fn evolve(&mut self, recorded: &Recorded) -> Result<(), Corrupt> {
+    pub fn evolve(&mut self, recorded: &RecordedEntry) -> Result<(), Corrupt> {
         self.evolve_each(recorded, |_, _| ())
     }
 
@@ -144,7 +144,7 @@ impl State {
     /// because a later event may close what an earlier one is about.
     pub fn evolve_each(
         &mut self,
-        recorded: &Recorded,
+        recorded: &RecordedEntry,
         mut after_each: impl FnMut(&Self, RecordedEvent<'_>),
     ) -> Result<(), Corrupt> {
         self.head = recorded.head;
@@ -170,7 +170,7 @@ impl State {
 
     /// Stores with a transfer which UTXOs its confirmation added to the paying wallet, so that a reorg removes
     /// exactly those.
-    fn record_change(&mut self, recorded: &Recorded) {
+    fn record_change(&mut self, recorded: &RecordedEntry) {
         // A batch is confirmed before its members, which have no change.
         let confirmed = recorded.events.iter().find_map(|(stream, event)| match (stream, event) {
             (Stream::Transfer(id), Event::Transfer(TransferEvent::Confirmed(_))) => Some(id),
@@ -478,7 +478,7 @@ impl State {
         // The answers of compliance and observers are used up. If a reorganisation moves the deposit to another block, it must be
         // cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reorganised(_)) {
-            self.clearances.remove(&About::Deposit(id).id());
+            self.clearances.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.observations.forget(ChainFact::Deposit(id));
         }
         let confirmations = match event {
@@ -706,7 +706,7 @@ impl State {
             self.open_transfers.insert(id);
         } else {
             self.open_transfers.remove(&id);
-            self.clearances.remove(&About::Transfer(id).id());
+            self.clearances.remove(&ScreeningSubject::Transfer(id).id());
         }
         if let Some(client) = request.and_then(|request| request.client) {
             if matches!(transfer, Transfer::Checking(_) | Transfer::AwaitingApproval(_)) {
@@ -729,7 +729,7 @@ impl State {
         if let TransferEvent::Requested(requested) = event
             && requested.proposal.is_some()
         {
-            self.usage.count(usage::Requested::of(requested, time));
+            self.usage.count(usage::CountedRequest::of(requested, time));
         } else if self.frees_limits(id) {
             self.usage.free(id);
         } else if transfer.is_over() {
@@ -763,7 +763,7 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
 }
 
 /// Adds what an event authorises an internal move to cost.
-fn count_cost(budget: &mut Budget, intent: &Intent, event: &TransferEvent) {
+fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let funds = intent.network().funds();
     // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
     // back.

@@ -2,7 +2,7 @@
 //! id, and says nothing else about them.
 
 use crate::{
-    Aggregate, Corrupt, Digest, Refusal, ErrorCode, SubjectId, Timestamp, charter::Signed,
+    Aggregate, Corrupt, Digest, Refusal, ErrorCode, SubjectId, Timestamp, charter::ServiceAccountSignature,
     event::events, policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ events! {
         /// can't be destroyed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub final_by: Option<Timestamp>,
-        pub signed: Signed,
+        pub signed: ServiceAccountSignature,
     }
 
     /// A law demands to keep data that its subject wants erased.
@@ -34,14 +34,14 @@ events! {
         pub until: Option<Timestamp>,
         /// Such as `AMLR 77`.
         pub law: Label,
-        pub signed: Signed,
+        pub signed: ServiceAccountSignature,
     }
 
     /// Older backups of personal data can't be opened any more.
     pub struct BackupKeyDestroyed = "subject.backup-key-destroyed" {
         /// Nobody can open a backup from before this time. What was erased before it is gone for good.
         pub oldest_backup: Timestamp,
-        pub signed: Signed,
+        pub signed: ServiceAccountSignature,
     }
 
     /// A day of the compliance server's journal can't be changed unnoticed any more.
@@ -52,7 +52,7 @@ events! {
         pub until: Timestamp,
         /// The hash of the root before, and of everything that was noted on that day.
         pub root: Digest,
-        pub signed: Signed,
+        pub signed: ServiceAccountSignature,
     }
 }
 
@@ -83,7 +83,7 @@ named_enum! {
 
 /// What the log knows of personal data.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Subjects {
+pub struct DataSubjects {
     /// When each subject's data of a purpose was last erased.
     erased: BTreeMap<SubjectId, BTreeMap<Purpose, Timestamp>>,
     oldest_backup: Timestamp,
@@ -109,7 +109,7 @@ impl fmt::Display for Purpose {
 
 impl Command {
     /// Who did it. The signature is over [`crate::statement::personal_data`].
-    pub const fn signed(&self) -> &Signed {
+    pub const fn signed(&self) -> &ServiceAccountSignature {
         match self {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
@@ -119,7 +119,7 @@ impl Command {
     }
 
     #[must_use]
-    pub fn with(mut self, signature: Signed) -> Self {
+    pub fn with(mut self, signature: ServiceAccountSignature) -> Self {
         match &mut self {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
@@ -141,7 +141,7 @@ impl From<&SubjectEvent> for Command {
     }
 }
 
-impl Subjects {
+impl DataSubjects {
     /// When each subject's data was erased, by purpose. After a restore it must be erased again.
     pub fn erased(&self) -> impl Iterator<Item = (SubjectId, Purpose, Timestamp)> {
         self.erased.iter().flat_map(|(subject, purposes)| {
@@ -193,7 +193,7 @@ impl Subjects {
     }
 }
 
-impl Aggregate for Subjects {
+impl Aggregate for DataSubjects {
     const KIND: &'static str = "subjects";
     type Command = Command;
     type Event = SubjectEvent;

@@ -4,11 +4,11 @@
 
 use crate::{LoggedEvent, Rows, error::RunError, report::stored_number, reports::REPORTS};
 use rusqlite::{Connection, params};
-use strongroom_domain::{Digest, Head, Position, Recorded, RecordedEvent};
+use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
 
 /// An entry of the log, decoded.
 pub(crate) struct Entry {
-    pub(crate) recorded: Recorded,
+    pub(crate) recorded: RecordedEntry,
     /// Who caused it.
     pub(crate) actor: String,
 }

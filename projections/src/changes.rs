@@ -14,7 +14,7 @@ use std::{
     mem,
     sync::{Arc, Mutex, PoisonError},
 };
-use strongroom_domain::Recorded;
+use strongroom_domain::RecordedEntry;
 
 /// The rows that were written: each one's table and number.
 type Written = Arc<Mutex<BTreeSet<(String, i64)>>>;
@@ -50,7 +50,7 @@ impl Changes {
     }
 
     /// Applies the next entry of a log that the caller has verified. Returns the rows that it changed.
-    pub fn apply(&self, recorded: Recorded, actor: String) -> Result<Vec<Change>, RunError> {
+    pub fn apply(&self, recorded: RecordedEntry, actor: String) -> Result<Vec<Change>, RunError> {
         let position = recorded.head.position;
         apply::batch(&self.db, &[Entry { recorded, actor }])?;
         let written = mem::take(&mut *self.written.lock().unwrap_or_else(PoisonError::into_inner));

@@ -18,7 +18,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_domain::{Head, Recorded, UnreadableEntry};
+use strongroom_domain::{Head, RecordedEntry, UnreadableEntry};
 use strongroom_store::{Position, ReadError, ReadLog, Record, Subscription};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -285,6 +285,6 @@ impl Projections {
 }
 
 fn decode(record: &Record) -> Result<Entry, UnreadableEntry> {
-    let recorded = Recorded::read(&record.entry.borrow(), record.leaf(), &record.payload)?;
+    let recorded = RecordedEntry::read(&record.entry.borrow(), record.leaf(), &record.payload)?;
     Ok(Entry { recorded, actor: record.entry.actor.clone() })
 }

@@ -8,7 +8,7 @@ use crate::{
 use rusqlite::Connection;
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
-use strongroom_domain::{Head, Recorded};
+use strongroom_domain::{Head, RecordedEntry};
 
 /// How many entries one transaction applies. A transaction for each entry would be much slower.
 const BATCH_SIZE: usize = 1000;
@@ -29,7 +29,7 @@ impl Rebuild {
     }
 
     /// Adds the next entry of a log that the caller has verified, with its actor.
-    pub fn push(&mut self, recorded: Recorded, actor: String) -> Result<(), RunError> {
+    pub fn push(&mut self, recorded: RecordedEntry, actor: String) -> Result<(), RunError> {
         self.entries.push(Entry { recorded, actor });
         if self.entries.len() >= BATCH_SIZE { self.flush() } else { Ok(()) }
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::fmt::{Display, Write as _};
 use strongroom_domain::{
     Command, Event, Head, Position, Stream, Timestamp,
-    labels::{LabelEvent, Labelled},
+    labels::{LabelEvent, LabelTarget},
 };
 
 /// The index of a report's first column in its table and in queries, after `row` and `position`. Cells are read by
@@ -70,7 +70,7 @@ pub struct LoggedEvent<'a> {
 
 impl LoggedEvent<'_> {
     /// Returns what got a new label, and the change of its row.
-    pub(crate) fn new_label(&self) -> Option<(Labelled, Value)> {
+    pub(crate) fn new_label(&self) -> Option<(LabelTarget, Value)> {
         let Event::Label(LabelEvent::LabelChanged(changed)) = self.event else { return None };
         Some((changed.labelled, json!({ "label": changed.label })))
     }

@@ -3,7 +3,7 @@
 
 use clap::Args;
 use std::path::PathBuf;
-use strongroom_domain::Recorded;
+use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{Digest, Head};
 use strongroom_replay::{
     CheckedEntry, Expected, Fault, Finding, OriginError, Source, Verifier, Witnessed,
@@ -42,7 +42,7 @@ impl PinnedLog {
     /// See [`walk`].
     pub(crate) fn walk(
         &self,
-        until: impl FnMut(&Recorded) -> bool,
+        until: impl FnMut(&RecordedEntry) -> bool,
         each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
     ) -> Result<Verifier, Finding> {
         walk(self.place.open()?, self.pins.expected()?, until, each)

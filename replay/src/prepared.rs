@@ -1,7 +1,7 @@
 //! What can be computed for each entry separately, on any thread: parsing, hashing and decoding.
 
 use crate::name::{NameChange, name_change};
-use strongroom_domain::{Recorded, UnreadableEntry};
+use strongroom_domain::{RecordedEntry, UnreadableEntry};
 use strongroom_eventlog::{
     Chain, ChainError, Digest, EntryError, EntryRef, Head, Payload, PayloadError, export::Pair,
     leaf_hash,
@@ -30,7 +30,7 @@ pub(crate) struct Prepared {
     link: Result<Link, EntryError>,
     /// The command and its events, if they were requested and the entry could be parsed. Boxed, because they would
     /// be most of what is copied whenever an entry is passed on.
-    pub(crate) recorded: Option<Result<Box<Recorded>, UnreadableEntry>>,
+    pub(crate) recorded: Option<Result<Box<RecordedEntry>, UnreadableEntry>>,
     /// What the entry says about the log's name.
     pub(crate) name_change: Option<NameChange>,
 }
@@ -52,7 +52,7 @@ impl Prepared {
             Err(error) => return Self { raw, link: Err(error), recorded: None, name_change: None },
         };
         let leaf = leaf_hash(bytes);
-        let read = || Recorded::read(&entry, leaf, &raw.pair.payload).map(Box::new);
+        let read = || RecordedEntry::read(&entry, leaf, &raw.pair.payload).map(Box::new);
         let recorded = (depth == Depth::Rules).then(read);
         let EntryRef { position, time, payload_root, prev, actor: _ } = entry;
         let entry = EntryRef { position, time, actor: "", payload_root, prev };

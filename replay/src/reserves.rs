@@ -15,7 +15,7 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, path::Path};
 use strongroom_domain::{
-    Address, Amount, Asset, Command, Digest, Event, Network, Recorded, State, Stream, Tokens,
+    Address, Amount, Asset, Command, Digest, Event, Network, RecordedEntry, State, Stream, Tokens,
     WalletId, decide,
     deposit::{BlockRef, Deposit},
     reserves::{Claims, Counted, Epoch, EpochClaims, HeldAsset, ReservesEvent, Sealed, Total},
@@ -81,7 +81,7 @@ struct WalletFindings {
 
 impl WalletFindings {
     /// Notes what an entry says about the wallets of this epoch. `state` is the one after the entry.
-    fn note(&mut self, state: &State, recorded: &Recorded, epoch: u32) {
+    fn note(&mut self, state: &State, recorded: &RecordedEntry, epoch: u32) {
         for (_, event) in &recorded.events {
             if let Event::Reserves(ReservesEvent::Counted(counted)) = event
                 && counted.epoch == epoch
@@ -252,7 +252,7 @@ pub fn reserves(
     let mut hidden = None;
     let mut findings = WalletFindings::default();
     // The walk ends before the entry with the seal, so that `check_seal` can decide it again.
-    let is_seal = |recorded: &Recorded| {
+    let is_seal = |recorded: &RecordedEntry| {
         for (_, event) in &recorded.events {
             let Event::Reserves(event) = event else { continue };
             if let ReservesEvent::Hidden(published) = event

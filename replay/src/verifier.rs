@@ -16,7 +16,7 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, Recorded, State, Tokens, audit::Audited, charter::CharterInForce,
+    Asset, Event, RecordedEntry, State, Tokens, audit::VerifiedState, charter::CharterInForce,
     signer::SignerEvent,
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::Pair};
@@ -42,7 +42,7 @@ pub struct Verdict {
 #[derive(Clone, Debug)]
 pub struct Verifier {
     chain: ChainVerifier,
-    audited: Audited,
+    audited: VerifiedState,
     books: Books,
     nonces: Nonces,
     enclave_proofs: usize,
@@ -52,7 +52,7 @@ impl Verifier {
     pub fn new(expected: Expected) -> Self {
         Self {
             chain: ChainVerifier::new(expected),
-            audited: Audited::default(),
+            audited: VerifiedState::default(),
             books: Books::default(),
             nonces: Nonces::default(),
             enclave_proofs: 0,
@@ -137,7 +137,7 @@ impl Verifier {
     }
 }
 
-fn count_enclave_proofs(recorded: &Recorded) -> usize {
+fn count_enclave_proofs(recorded: &RecordedEntry) -> usize {
     let has_proof = |event: &Event| {
         let Event::Signer(SignerEvent::Reached(reached)) = event else { return false };
         reached.report.enclave.is_some()
@@ -159,7 +159,7 @@ impl Checker for Verifier {
 /// A valid entry, and the state after it.
 #[derive(Clone, Copy)]
 pub struct CheckedEntry<'a> {
-    pub recorded: &'a Recorded,
+    pub recorded: &'a RecordedEntry,
     pub verifier: &'a Verifier,
     pair: &'a Pair,
 }
@@ -204,7 +204,7 @@ pub fn chain(source: Source, expected: Expected) -> Result<LogSummary, Finding> 
 pub fn walk(
     source: Source,
     expected: Expected,
-    mut until: impl FnMut(&Recorded) -> bool,
+    mut until: impl FnMut(&RecordedEntry) -> bool,
     mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
 ) -> Result<Verifier, Finding> {
     let mut verifier = Verifier::new(expected);

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Asset, FundsModel, Item, Network, SignatureKind, Token, TokenId,
-    key::{Custody as Kept, Protocol},
+    Amount, Asset, FundsModel, NftId, Network, SignatureKind, Token, TokenId,
+    key::{KeyScheme as Kept, Protocol},
     policy::{
-        Approvals, Demand, FeeCap, Label, OwnNode, Policy, PolicyRule, Requirement, Scope, Upkeep,
+        Approvals, RuleEffect, FeeCap, Label, OwnNode, Policy, PolicyRule, Requirement, Scope, Upkeep,
         WalletCeiling,
     },
     wallet::Tier,
@@ -144,7 +144,7 @@ impl Desk {
 
     /// Creates a key that two of the first three signers hold in shares, or the fourth in its HSM.
     pub fn key_of(&self, protocol: Protocol) -> String {
-        let (threshold, holders) = match protocol.custody() {
+        let (threshold, holders) = match protocol.scheme() {
             Kept::Whole => (1, &self.signers[3..4]),
             Kept::Shares | Kept::Cosigners => (2, &self.signers[..3]),
         };
@@ -357,7 +357,7 @@ impl Desk {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
-        let demand = Demand::from(WalletCeiling { asset, max, keep, low, colder });
+        let demand = RuleEffect::from(WalletCeiling { asset, max, keep, low, colder });
         let wallets = [hot.wallet.parse().expect("an id")].into();
         let id = Label::try_from("ceiling".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, demand });
@@ -508,7 +508,7 @@ impl Deployment {
         &self,
         custody: &Custody,
         collection: &str,
-        item: Item,
+        item: NftId,
         units: Option<u128>,
     ) {
         self.credit(custody, units.unwrap_or(1), || {

@@ -13,7 +13,7 @@ use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::recorded;
-use strongroom_domain::Recorded;
+use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{EntryRef, Position};
 use strongroom_store::{PAGE_LIMIT, ReadLog};
 
@@ -34,7 +34,7 @@ pub fn events(payload: &[u8]) -> Vec<LoggedEvent> {
 }
 
 /// All entries after this one.
-pub async fn entries_after(log: &dyn ReadLog, position: Position) -> Vec<Recorded> {
+pub async fn entries_after(log: &dyn ReadLog, position: Position) -> Vec<RecordedEntry> {
     let mut entries = Vec::new();
     let mut next = position.next().expect("a position");
     loop {

@@ -6,7 +6,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Bytes, KeyId, Network, Refusal, ErrorCode, SignerId, Timestamp, TransferId,
-    audit::Authorised, key::ActiveKey, transfer::ReturnPurpose,
+    audit::SignableAttempt, key::ActiveKey, transfer::ReturnPurpose,
 };
 
 /// An attempt that was approved, and whose transaction does exactly what was approved. Only
@@ -36,7 +36,7 @@ pub struct Checked {
 
 /// Checks an attempt that the log authorises. `me` is this signer, and `now` the time on its clock.
 pub fn check(
-    authorised: &Authorised<'_>,
+    authorised: &SignableAttempt<'_>,
     me: SignerId,
     now: Timestamp,
 ) -> Result<Checked, Refusal> {

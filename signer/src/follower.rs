@@ -10,9 +10,9 @@ use std::{fs::File, io::BufReader, path::Path};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::{InvalidEntry, LogVerifier, accept};
 use strongroom_domain::{
-    Event, Head, Position, Recorded, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
+    Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
     Timestamp, TransferId, Unreadable, UnreadableEntry,
-    audit::{Audited, Violation},
+    audit::{VerifiedState, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
@@ -77,7 +77,7 @@ pub struct JournalState {
 /// What follows from the log's entries so far. A snapshot contains exactly this.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Replayed {
-    audited: Audited,
+    audited: VerifiedState,
     evidence: Evidence,
     arrivals: Arrivals,
 }
@@ -220,7 +220,7 @@ impl Follower {
     }
 
     /// The audited log. Fails after an entry has broken a rule.
-    pub fn audited(&self) -> Result<&Audited, FollowError> {
+    pub fn audited(&self) -> Result<&VerifiedState, FollowError> {
         self.check_running()?;
         Ok(&self.replayed.audited)
     }
@@ -282,7 +282,7 @@ impl Follower {
         entry: &[u8],
         payload: &[u8],
         now: Timestamp,
-    ) -> Result<Recorded, FollowError> {
+    ) -> Result<RecordedEntry, FollowError> {
         let parsed = EntryRef::parse(entry).map_err(|error| fork(error.to_string()))?;
         let leaf = strongroom_eventlog::leaf_hash(entry);
         let recorded = read(&parsed, payload, leaf)?;
@@ -305,7 +305,7 @@ impl Follower {
 
     /// Applies a verified entry. If it breaks a rule, this signer stops following the log, because the
     /// state may contain a part of the entry.
-    fn apply(&mut self, recorded: &Recorded, arrived_at: Timestamp) -> Result<(), FollowError> {
+    fn apply(&mut self, recorded: &RecordedEntry, arrived_at: Timestamp) -> Result<(), FollowError> {
         let applied = self.replayed.apply(recorded, Trust::Nothing, self.pinned.signer, arrived_at);
         if let Err(violation) = applied {
             return Err(self.halt(violation.to_string()));
@@ -441,7 +441,7 @@ impl Replayed {
     /// Applies an entry, if it is valid.
     fn apply(
         &mut self,
-        recorded: &Recorded,
+        recorded: &RecordedEntry,
         trust: Trust,
         this_signer: SignerId,
         arrived_at: Timestamp,
@@ -468,8 +468,8 @@ impl Replayed {
 pub fn read_copy(
     directory: &Path,
     pinned: &Pinned,
-    mut visit: impl FnMut(&Recorded),
-) -> Result<Audited, Failure> {
+    mut visit: impl FnMut(&RecordedEntry),
+) -> Result<VerifiedState, Failure> {
     let path = directory.join("log.jsonl");
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
@@ -534,8 +534,8 @@ pub(crate) fn read(
     entry: &EntryRef<'_>,
     payload: &[u8],
     leaf: Digest,
-) -> Result<Recorded, Refusal> {
-    Recorded::read(entry, leaf, payload).map_err(|error| {
+) -> Result<RecordedEntry, Refusal> {
+    RecordedEntry::read(entry, leaf, payload).map_err(|error| {
         let is_genuine =
             Payload::parse(payload).is_ok_and(|parsed| parsed.root() == entry.payload_root);
         unreadable(&error, is_genuine)

@@ -2,7 +2,7 @@
 //! this signer with its own keys.
 
 use strongroom_domain::{
-    Command, Digest, Event, Position, Recorded, Refusal, ErrorCode, SignerId,
+    Command, Digest, Event, Position, RecordedEntry, Refusal, ErrorCode, SignerId,
     charter::{CharterEvent, Enrolment, LogResumed, SignerChange},
 };
 
@@ -20,7 +20,7 @@ pub struct Pinned {
 
 /// Checks that entry 1 is the pinned one, and that the charter lists this signer only with its own
 /// keys.
-pub(crate) fn check_founding(recorded: &Recorded, pinned: &Pinned) -> Result<(), Refusal> {
+pub(crate) fn check_founding(recorded: &RecordedEntry, pinned: &Pinned) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
         return check_enrolment(recorded, pinned);
     }
@@ -40,7 +40,7 @@ pub(crate) fn check_founding(recorded: &Recorded, pinned: &Pinned) -> Result<(),
 }
 
 /// Checks an entry that adds this signer later.
-fn check_enrolment(recorded: &Recorded, pinned: &Pinned) -> Result<(), Refusal> {
+fn check_enrolment(recorded: &RecordedEntry, pinned: &Pinned) -> Result<(), Refusal> {
     for (_, event) in &recorded.events {
         if let Event::Charter(CharterEvent::SignersChanged(changed)) = event
             && let SignerChange::Enrol(enrolment) = &changed.change
@@ -65,7 +65,7 @@ fn check_own_keys(enrolment: &Enrolment, pinned: &Pinned) -> Result<(), Refusal>
 /// Checks that the entry after a resumption's last common entry is the resumption that this
 /// signer's operator accepted.
 pub(crate) fn check_resumption(
-    recorded: &Recorded,
+    recorded: &RecordedEntry,
     resumed: Option<&LogResumed>,
 ) -> Result<(), Refusal> {
     let Some(certificate) = resumed else { return Ok(()) };

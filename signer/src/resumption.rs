@@ -5,8 +5,8 @@
 use std::path::Path;
 
 use strongroom_domain::{
-    Command, Digest, Head, Recorded, Refusal, Stream,
-    audit::Audited,
+    Command, Digest, Head, RecordedEntry, Refusal, Stream,
+    audit::VerifiedState,
     charter::{CharterEvent, CharterInForce, LogResumed},
 };
 
@@ -89,7 +89,7 @@ fn check_certificate(
     certificate: &LogResumed,
 ) -> Result<(), ResumeError> {
     let resumption = &certificate.resumption;
-    let mut audited = Audited::default();
+    let mut audited = VerifiedState::default();
     let mut content = CopyContent::default();
     let mut first = None;
     LogCopy::open(copy, acknowledged, |entry, leaf, payload| {
@@ -140,7 +140,7 @@ pub(crate) fn finish(
     }
     let event = CharterEvent::from(certificate.clone()).into();
     let command = Command::ResumeLog(certificate.clone());
-    let continued = Recorded::payload(&command, &[(Stream::Charter, event)]).unwrap_or_default();
+    let continued = RecordedEntry::payload(&command, &[(Stream::Charter, event)]).unwrap_or_default();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {
         tracing::warn!(bytes = cut, entry = %from.position, "removed the abandoned end of the log copy");

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
     Bytes, Command, PersonId, ProposalId, Refusal, ErrorCode, State,
-    approval_key::{ApprovalKey, Evidence},
+    approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
     charter::{PeopleChange, Person, Role},
     policy::Policy,
@@ -162,7 +162,7 @@ struct AnswerApproval {
     /// The signature in another form, such as the answer of a passkey.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
-    evidence: Option<Evidence>,
+    evidence: Option<VoteEvidence>,
 }
 
 /// The answer of a compliance officer, signed with their own passkey.
@@ -180,7 +180,7 @@ struct RelayAnswer {
     key: Bytes,
     /// The answer of the passkey.
     #[schema(value_type = views::ApprovalEvidence)]
-    evidence: Evidence,
+    evidence: VoteEvidence,
 }
 
 /// A compliance officer's new passkey for approvals.
@@ -207,10 +207,10 @@ struct RelayPasskey {
 /// Returns the signature of a request, which has one of two forms.
 pub(super) fn either_evidence(
     signature: Option<Bytes>,
-    evidence: Option<Evidence>,
-) -> Result<Evidence, Failure> {
+    evidence: Option<VoteEvidence>,
+) -> Result<VoteEvidence, Failure> {
     match (signature, evidence) {
-        (Some(signature), None) => Ok(Evidence::Signature { signature }),
+        (Some(signature), None) => Ok(VoteEvidence::Signature { signature }),
         (None, Some(evidence)) => Ok(evidence),
         _ => Err(Failure::Malformed("send either `signature` or `evidence`".to_owned())),
     }

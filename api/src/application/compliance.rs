@@ -12,9 +12,9 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
-    charter::{Machine, Role, Signed},
+    charter::{ServiceAccount, Role, ServiceAccountSignature},
     clearance::Answered,
-    clients::{self, Author, ClientStatusSet},
+    clients::{self, ClientStatusAuthor, ClientStatusSet},
     lists::ListRead,
     observation::{MAX_FACTS, Observation},
     reconciliation::DifferenceResolved,
@@ -191,7 +191,7 @@ struct SetClientStatus {
     /// The compliance server's signature. Without it, you set the status as a compliance officer.
     /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Option<Object>)]
-    signed: Option<Signed>,
+    signed: Option<ServiceAccountSignature>,
 }
 
 impl Application {
@@ -201,7 +201,7 @@ impl Application {
         call: Call<SetClientStatus>,
     ) -> Result<views::ClientStatusSet, Failure> {
         let SetClientStatus { client, status, record, signed } = call.request;
-        let author = signed.map_or(Author::Officer(call.caller.person), Author::Server);
+        let author = signed.map_or(ClientStatusAuthor::Officer(call.caller.person), ClientStatusAuthor::Server);
         let response = json!({ "client": client, "status": status.name() });
         let status_set = ClientStatusSet { client, status, record, author };
         self.answer(&call.caller, call.once, Command::SetClientStatus(status_set), response).await
@@ -347,7 +347,7 @@ impl Application {
 fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
     let Ok(charter) = state.charter.in_force() else { return Vec::new() };
     let observations = &state.reconciliation.observations;
-    let status = |observer: &Machine| views::ObserverStatus {
+    let status = |observer: &ServiceAccount| views::ObserverStatus {
         machine: observer.id.to_string(),
         last_entry_at: observations.last_entry(observer.id).map(|at| at.to_string()),
     };

@@ -15,10 +15,10 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    AddressPath, Branch, Bytes, Intent, KeyId, Network, SignerId, State, Sums, Timestamp,
+    AddressPath, Branch, Bytes, Intent, KeyId, Network, SignerId, State, AssetAmounts, Timestamp,
     TransferId, WalletId,
-    clearance::About,
-    key::{Custody, Protocol},
+    clearance::ScreeningSubject,
+    key::{KeyScheme, Protocol},
     reserves::Epoch,
     transfer::Transfer,
 };
@@ -120,7 +120,7 @@ const LEFT_BEHIND: Added = Added {
 };
 
 /// The amounts that stay in a wallet after its rotation. `None` if the wallet has no successor.
-fn left_behind(state: &State, wallet: WalletId) -> Option<Sums> {
+fn left_behind(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
     let holding = state.wallets.get(&wallet)?.active().ok()?;
     holding.rotation.as_ref()?;
     let tokens = state.tokens();
@@ -489,7 +489,7 @@ fn waiting(
 pub fn transfer_streams(row: &Row) -> Vec<String> {
     let proposal = row.get("proposal").as_str().map(|id| format!("proposal-{id}"));
     let transfer: Option<TransferId> = row.text("transaction").parse().ok();
-    let clearance = transfer.map(|id| format!("clearance-{}", About::Transfer(id).id()));
+    let clearance = transfer.map(|id| format!("clearance-{}", ScreeningSubject::Transfer(id).id()));
     let own = format!("transfer-{}", row.text("transaction"));
     [own].into_iter().chain(proposal).chain(clearance).collect()
 }
@@ -506,7 +506,7 @@ fn last_drill(backup: &Row) -> Result<Timestamp, QueryError> {
 
 /// The holders of a key in shares that have no backup of the share in use.
 fn not_backed_up(key: &Row) -> Value {
-    let in_shares = protocol(key.text("protocol")).map(Protocol::custody) == Some(Custody::Shares);
+    let in_shares = protocol(key.text("protocol")).map(Protocol::scheme) == Some(KeyScheme::Shares);
     if !in_shares || key.get("public_key").is_null() {
         return json!([]);
     }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use strongroom_commands::transfer::trusted_holders;
 use strongroom_domain::{
     KeyId, SignerId, State, WalletId,
-    freeze::{FreezeScope, Frozen},
-    key::{Custody, Key},
-    labels::Labelled,
+    freeze::{FreezeScope, ActiveFreeze},
+    key::{KeyScheme, Key},
+    labels::LabelTarget,
 };
 
 use super::{Application, Operation, operation::get, views};
@@ -69,7 +69,7 @@ fn paying_wallet(key: &Key) -> Option<WalletId> {
     let existing = key.existing().ok()?;
     existing
         .wallet
-        .filter(|_| !existing.retired && existing.plan.protocol.custody() != Custody::Cosigners)
+        .filter(|_| !existing.retired && existing.plan.protocol.scheme() != KeyScheme::Cosigners)
 }
 
 /// `able` are the signers that can use the key now.
@@ -91,15 +91,15 @@ fn stopped_wallet(
         _ => return None,
     };
     let covers = FreezeScope::Wallet(wallet).to_string();
-    let label = state.labels.of(Labelled::Wallet(wallet)).map(ToString::to_string);
+    let label = state.labels.of(LabelTarget::Wallet(wallet)).map(ToString::to_string);
     Some(views::Interruption { covers, label, everything: false, reason })
 }
 
-fn interruption(state: &State, frozen: &Frozen) -> views::Interruption {
-    let label_of = |labelled: Labelled| state.labels.of(labelled).map(ToString::to_string);
+fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
+    let label_of = |labelled: LabelTarget| state.labels.of(labelled).map(ToString::to_string);
     let label = match &frozen.scope {
-        FreezeScope::Wallet(id) => label_of(Labelled::Wallet(*id)),
-        FreezeScope::Client(id) => label_of(Labelled::Client(*id)),
+        FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
+        FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),
         FreezeScope::Destination { network, address } => {
             let charter = state.charter.in_force().ok();
             charter.and_then(|charter| Some(charter.policy.label(*network, address)?.to_string()))

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId,
     charter::Role,
     key::{
-        ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, Custody, Proof, Protocol,
+        ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus, Protocol,
         RecoveryDrilled,
     },
     planned_change,
@@ -219,7 +219,7 @@ impl Application {
         let now = self.bus().now();
         self.bus().read(|state| {
             let keys = state.keys.values().filter_map(|key| key.existing().ok());
-            let in_shares = keys.filter(|key| key.plan.protocol.custody() == Custody::Shares);
+            let in_shares = keys.filter(|key| key.plan.protocol.scheme() == KeyScheme::Shares);
             let due_times: Vec<_> = in_shares
                 .flat_map(|key| {
                     key.holders.values().map(move |holder| {
@@ -283,7 +283,7 @@ impl Application {
         Ok(views::CosignerStatement {
             key: id.to_string(),
             epoch: active.epoch,
-            proven: matches!(active.proof, Proof::Given { epoch } if epoch == active.epoch),
+            proven: matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch),
             descriptor: places.descriptor.to_string(),
             cosigners: each.collect(),
             statement,

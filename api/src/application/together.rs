@@ -8,7 +8,7 @@ use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Bytes, Command, MAX_TOGETHER, PersonId, ProposalId, Refusal, State, Stream, TextError,
-    Timestamp, approval_key::Evidence, can_approve_together, charter::Role, statement_together,
+    Timestamp, approval_key::VoteEvidence, can_approve_together, charter::Role, statement_together,
     why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
@@ -91,7 +91,7 @@ struct ApproveTogether {
     /// The signature in another form, such as the answer of a passkey.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
-    evidence: Option<Evidence>,
+    evidence: Option<VoteEvidence>,
 }
 
 impl Application {

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use strongroom_domain::{
     ClientId, State,
     charter::CharterInForce,
-    labels::Labelled,
+    labels::LabelTarget,
     policy::{LimitUsed, VelocityLimit},
     usage::CountedFor,
 };
@@ -62,10 +62,10 @@ impl Application {
 }
 
 fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> views::LimitUsed {
-    let label_of = |labelled: Labelled| state.labels.of(labelled).map(ToString::to_string);
+    let label_of = |labelled: LabelTarget| state.labels.of(labelled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
-        CountedFor::Wallet(id) => ("wallet", Some(id.to_string()), label_of(Labelled::Wallet(*id))),
-        CountedFor::Client(id) => ("client", Some(id.to_string()), label_of(Labelled::Client(*id))),
+        CountedFor::Wallet(id) => ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id))),
+        CountedFor::Client(id) => ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id))),
         CountedFor::Destination(network, address) => {
             let label = charter.policy.label(*network, address);
             ("destination", Some(address.to_string()), label.map(ToString::to_string))

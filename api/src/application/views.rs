@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Asset,
-    charter::{Cosignatures, Machine, Person},
+    charter::{Cosignatures, ServiceAccount, Person},
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;
@@ -735,7 +735,7 @@ views! {
         program: bool = row.program,
     }
     /// A machine that sends signed requests.
-    MachineView from &Machine as row {
+    MachineView from &ServiceAccount as row {
         /// The machine's id.
         machine: String = row.id.to_string(),
         /// What the machine may do.

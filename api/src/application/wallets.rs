@@ -10,10 +10,10 @@ use strongroom_domain::{
     account::NameRequested,
     charter::Role,
     check_label,
-    labels::Labelled,
+    labels::LabelTarget,
     next_path, node_room,
     policy::Label,
-    transfer::{Move, MoveRequested},
+    transfer::{InternalTransfer, MoveRequested},
     wallet::{AddressDerived, Tier},
 };
 use strongroom_projections::{ADDRESSES, Filter, Page};
@@ -193,7 +193,7 @@ impl Application {
         if let Some(label) = &label
             && self.bus().answered(&once.clone().of(&caller)).await?.is_none()
         {
-            self.bus().read(|state| check_label(state, Labelled::Wallet(wallet), label))?;
+            self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
         let command = Command::CreateWallet { wallet, network, key, tier, person: caller.person };
         let response = json!({ "wallet": wallet, "network": network, "key": key });
@@ -380,7 +380,7 @@ impl Application {
             fees_from: account,
             fee_cap: channel.fee_cap,
         };
-        let internal = Move {
+        let internal = InternalTransfer {
             from: AddressPath::OWN,
             to: wallet,
             rotation: None,
@@ -414,7 +414,7 @@ impl Application {
 struct ChangeLabel {
     /// What gets the label: `wallet-`, `signer-`, `client-` or `account-`, followed by the id.
     #[schema(value_type = String)]
-    labelled: Labelled,
+    labelled: LabelTarget,
     /// The label, in 1 to 200 characters. Don't name people: nobody can delete it from the log.
     #[schema(value_type = String)]
     label: Label,
@@ -442,7 +442,7 @@ impl Application {
     ) -> Result<(), Failure> {
         let Some(label) = label else { return Ok(()) };
         let labelled = format!("{kind}-{id}")
-            .parse::<Labelled>()
+            .parse::<LabelTarget>()
             .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
         let labelled = self.stop_if_corrupt(labelled)?;
         let command = Command::ChangeLabel { labelled, label, person: caller.person };

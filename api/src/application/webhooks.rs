@@ -2,7 +2,7 @@
 //! the rest can contain a secret.
 
 use serde::Deserialize;
-use strongroom_domain::{SignerId, charter::Role, labels::Labelled};
+use strongroom_domain::{SignerId, charter::Role, labels::LabelTarget};
 use strongroom_webhooks::{Delivery, Message, OutboxError};
 use utoipa::IntoParams;
 
@@ -81,7 +81,7 @@ impl Application {
     }
 
     pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {
-        self.bus().read(|state| state.labels.of(Labelled::Signer(signer)).map(ToString::to_string))
+        self.bus().read(|state| state.labels.of(LabelTarget::Signer(signer)).map(ToString::to_string))
     }
 
     /// Returns all webhooks, and how many of their messages wait or were given up.

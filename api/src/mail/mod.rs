@@ -21,7 +21,7 @@ use strongroom_domain::{
     ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
     charter::{Person, Role},
     check_deposit_observed,
-    clearance::{About, Check, Party},
+    clearance::{ScreeningSubject, ScreeningCheck, Party},
     clearance_status,
     proposal::Proposal,
 };
@@ -256,12 +256,12 @@ impl LastMail {
 
 /// Whether observers have seen the deposit, and the sanctions lists are its only check that waits for officers.
 fn is_held_by_lists(state: &State, id: DepositId, now: Timestamp) -> bool {
-    let Ok(ClearanceStatus::Waits(waits)) = clearance_status(state, &About::Deposit(id), now)
+    let Ok(ClearanceStatus::Waits(waits)) = clearance_status(state, &ScreeningSubject::Deposit(id), now)
     else {
         return false;
     };
     let for_officers = waits.into_iter().filter(|(_, party)| *party == Party::People);
-    for_officers.map(|(check, _)| check).eq([Check::Lists])
+    for_officers.map(|(check, _)| check).eq([ScreeningCheck::Lists])
         && check_deposit_observed(state, id).is_ok()
 }
 

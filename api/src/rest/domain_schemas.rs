@@ -135,7 +135,7 @@ mod tests {
         compare::<policy::PolicyRule>("PolicyRule");
         compare::<policy::Scope>("RuleScope");
         compare::<policy::Threshold>("Threshold");
-        compare::<policy::Demand>("Demand");
+        compare::<policy::RuleEffect>("Demand");
         compare::<policy::Allowlist>("AllowlistRule");
         compare::<policy::Tiers>("TiersRule");
         compare::<policy::Measure>("Measure");
@@ -165,7 +165,7 @@ mod tests {
         compare::<policy::Valuation>("Valuation");
         compare::<proposal::Booking>("ProposedBooking");
         compare::<clients::ClientStatus>("ClientStatus");
-        compare::<approval_key::Evidence>("ApprovalEvidence");
+        compare::<approval_key::VoteEvidence>("ApprovalEvidence");
         compare::<approval_key::ApprovalKey>("ApprovalKey");
         compare::<charter::Witnessing>("Witnessing");
         compare::<charter::OutsideWitness>("OutsideWitness");

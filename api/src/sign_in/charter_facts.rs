@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_domain::{
     Digest, PersonId, State,
-    charter::{Machine, Role},
+    charter::{ServiceAccount, Role},
 };
 
 /// Calls a function once, with the newest state of the log. It returns nothing, because a trait object can't be
@@ -60,7 +60,7 @@ impl CharterFacts {
     }
 
     /// `None`: the charter doesn't contain this machine.
-    pub fn machine(&self, id: PersonId) -> Option<Machine> {
+    pub fn machine(&self, id: PersonId) -> Option<ServiceAccount> {
         self.read(|state| state.charter.in_force().ok()?.machines.get(&id).cloned())
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_chains::Payment;
 use strongroom_domain::{
     Address, BlockHash, Network, Tokens,
-    deposit::{BlockRef, Origin},
+    deposit::{BlockRef, DepositOrigin},
 };
 
 pub(crate) struct PaymentCollector<'a> {
@@ -25,7 +25,7 @@ impl<'a> PaymentCollector<'a> {
     /// Adds a payment to one of our addresses. `place` and `senders` as in [`Arrival`].
     pub(crate) fn add(&mut self, paid: Payment, place: String, senders: Option<BTreeSet<Address>>) {
         let Payment { asset, to, amount } = paid;
-        self.arrivals.push(Arrival { to, asset, amount, origin: Origin::Payment, place, senders });
+        self.arrivals.push(Arrival { to, asset, amount, origin: DepositOrigin::Payment, place, senders });
     }
 
     pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> Block {

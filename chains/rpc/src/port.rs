@@ -8,9 +8,9 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payment, Quote, SignedTx};
 use strongroom_domain::{
-    Address, Amount, Asset, BlockHash, Bytes, Intent, PaymentRequest, Spends, Sums, Timestamp,
+    Address, Amount, Asset, BlockHash, Bytes, Intent, PaymentRequest, Spends, AssetAmounts, Timestamp,
     Token, Tokens, Txid,
-    deposit::{BlockRef, Origin},
+    deposit::{BlockRef, DepositOrigin},
     wallet::{OutPoint, SingleUse},
 };
 
@@ -110,7 +110,7 @@ pub trait ChainNode: Any + Send + Sync {
         _id: &'a Txid,
         _block: &'a BlockRef,
         _tokens: &'a Tokens,
-    ) -> Answer<'a, Option<Sums>> {
+    ) -> Answer<'a, Option<AssetAmounts>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -234,7 +234,7 @@ pub struct Arrival {
     pub to: Address,
     pub asset: Asset,
     pub amount: Amount,
-    pub origin: Origin,
+    pub origin: DepositOrigin,
     /// Identifies the payment, so that it is credited only once. As in
     /// [`DepositSeen::place`](strongroom_domain::deposit::DepositSeen::place).
     pub place: String,

@@ -14,7 +14,7 @@ use bitcoin::{
 use strongroom_domain::{
     AddressPath, Amount, Intent, Network, Refusal,
     transfer::BatchPayout,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -106,15 +106,15 @@ pub(super) fn payment_outputs(
 }
 
 /// `None` on overflow.
-pub(super) fn total(coins: &[Coin]) -> Option<Amount> {
+pub(super) fn total(coins: &[Utxo]) -> Option<Amount> {
     coins.iter().try_fold(Amount::ZERO, |sum, coin| sum.checked_add(coin.amount))
 }
 
 /// The transaction that spends these UTXOs, and the UTXOs in the order of its inputs.
 pub(super) fn transaction(
-    coins: &[Coin],
+    coins: &[Utxo],
     mut output: Vec<TxOut>,
-) -> Result<(Transaction, Vec<Coin>), BuildError> {
+) -> Result<(Transaction, Vec<Utxo>), BuildError> {
     sort_outputs(&mut output);
     let mut coins = coins.to_vec();
     // The order of BIP 69: by the transaction id as text, then by output number.
@@ -133,7 +133,7 @@ pub(super) fn lock<K: Into<Lock>>(
 /// Builds the transaction that spends these UTXOs and has these outputs.
 pub(super) fn build_with<K: Into<Lock>>(
     chain: &'static Chain,
-    coins: &[Coin],
+    coins: &[Utxo],
     outputs: Vec<TxOut>,
     key_of: &impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {

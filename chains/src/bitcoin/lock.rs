@@ -14,7 +14,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     AddressPath,
-    key::{Custody, Protocol},
+    key::{KeyScheme, Protocol},
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,11 +43,11 @@ impl Lock {
             return Ok(Self::Key(point_at(protocol, key, path)?));
         }
         let key = GroupKey::from_bytes(key)?;
-        match protocol.custody() {
-            Custody::Shares => Ok(Self::Key(key.child(path.into())?.to_bytes())),
+        match protocol.scheme() {
+            KeyScheme::Shares => Ok(Self::Key(key.child(path.into())?.to_bytes())),
             // A device signs only with its key, never with a child.
-            Custody::Whole => Ok(Self::Script(key.to_bytes(), path)),
-            Custody::Cosigners => Err(NoKey::Protocol { protocol, path }),
+            KeyScheme::Whole => Ok(Self::Script(key.to_bytes(), path)),
+            KeyScheme::Cosigners => Err(NoKey::Protocol { protocol, path }),
         }
     }
 

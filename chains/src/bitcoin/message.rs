@@ -18,7 +18,7 @@ use bitcoin::{
 };
 use miniscript::{Interpreter, interpreter::KeySigPair};
 use std::slice;
-use strongroom_domain::{Address, Digest, Network, key::Custody};
+use strongroom_domain::{Address, Digest, Network, key::KeyScheme};
 
 /// Stands before a signature of the form "Simple".
 const SIMPLE_PREFIX: &str = "smp";
@@ -35,10 +35,10 @@ impl Messages for Bitcoin {
         } else {
             key_address(sender.key, sender.network, sender.from).map_err(bad)?
         };
-        let hash = match sender.key.plan.protocol.custody() {
+        let hash = match sender.key.plan.protocol.scheme() {
             _ if chain.cash => cash::message_hash(text),
-            Custody::Shares | Custody::Whole => key_path_hash(script(chain, &address)?, text)?,
-            Custody::Cosigners => {
+            KeyScheme::Shares | KeyScheme::Whole => key_path_hash(script(chain, &address)?, text)?,
+            KeyScheme::Cosigners => {
                 // Every cosigner signs the same hash.
                 let payloads = multisig::UnsignedTx::of_message(sender, text)?.payloads(0);
                 payloads.first().ok_or_else(|| bad("the wallet has no cosigners"))?.digest

@@ -43,8 +43,8 @@ use crate::{
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network,
-    key::{Custody, Protocol},
-    wallet::Coin,
+    key::{KeyScheme, Protocol},
+    wallet::Utxo,
 };
 
 /// Returns the path of an address of the wallet, and `None` for other addresses.
@@ -154,7 +154,7 @@ impl Family for Bitcoin {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
+    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         signed::change(context.holding, raw)
     }
 
@@ -175,11 +175,11 @@ fn parse_unsigned(
     unsigned: &Bytes,
 ) -> Result<AnyUnsignedTx, TransactionError> {
     let chain = Chain::of(network)?;
-    match key.plan.protocol.custody() {
-        Custody::Shares | Custody::Whole => {
+    match key.plan.protocol.scheme() {
+        KeyScheme::Shares | KeyScheme::Whole => {
             UnsignedTx::parse(chain, unsigned.as_slice()).map(AnyUnsignedTx::OneKey).map_err(bad)
         }
-        Custody::Cosigners => {
+        KeyScheme::Cosigners => {
             multisig::of_wallet(chain, key, unsigned).map(AnyUnsignedTx::Cosigners)
         }
     }

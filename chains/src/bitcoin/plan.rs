@@ -17,7 +17,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Network, Spends,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
     transfer::{AttemptAuthorised, ReturnPurpose, TransferRequest},
     wallet::Tier,
 };
@@ -109,9 +109,9 @@ impl Planner for Bitcoin {
         let bid = Bid { rate, cap: stuck.cap, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.holding.addresses.get(address)?.path);
-        match context.key.plan.protocol.custody() {
-            Custody::Shares | Custody::Whole => next_of_key(chain, context, stuck, &owns, bid),
-            Custody::Cosigners => next_of_cosigners(chain, stuck, &owns, bid),
+        match context.key.plan.protocol.scheme() {
+            KeyScheme::Shares | KeyScheme::Whole => next_of_key(chain, context, stuck, &owns, bid),
+            KeyScheme::Cosigners => next_of_cosigners(chain, stuck, &owns, bid),
         }
     }
 

@@ -14,7 +14,7 @@ use super::{
 use bitcoin::{Amount as Sats, ScriptBuf, TxOut};
 use strongroom_domain::{
     AddressPath, Amount, Branch,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 /// The fee limits of a new transaction.
@@ -194,7 +194,7 @@ pub(super) fn sats(amount: Amount) -> Result<u64, BidError> {
 /// them.
 pub fn cancel<K: Into<Lock>>(
     chain: &'static Chain,
-    coins: &[Coin],
+    coins: &[Utxo],
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
     bid: Bid,
@@ -222,7 +222,7 @@ pub fn child<K: Into<Lock>>(
     };
     let vout = u32::try_from(change_index).map_err(|_| BidError::OutOfRange)?;
     let outpoint = OutPoint { txid: parent.id(), vout };
-    let coin = Coin::new(outpoint, Amount::new(value.to_sat().into()), path);
+    let coin = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
     let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(BidError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));
     let total_weight = super::WeightUnits(total_weight.ok_or(BidError::OutOfRange)?);
@@ -243,7 +243,7 @@ pub fn child<K: Into<Lock>>(
 
 fn return_to_wallet<K: Into<Lock>>(
     chain: &'static Chain,
-    coins: &[Coin],
+    coins: &[Utxo],
     change: AddressPath,
     key_of: &impl Fn(AddressPath) -> Option<K>,
     fee: u64,
@@ -255,7 +255,7 @@ fn return_to_wallet<K: Into<Lock>>(
 /// The output that gets everything of these UTXOs, less the fee.
 pub(super) fn remainder(
     chain: &Chain,
-    coins: &[Coin],
+    coins: &[Utxo],
     script: ScriptBuf,
     fee: u64,
 ) -> Result<TxOut, BidError> {

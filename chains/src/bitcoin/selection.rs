@@ -7,7 +7,7 @@ use super::{
 use std::{cmp::Reverse, collections::BTreeMap};
 use strongroom_domain::{
     Amount,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 /// The payment, its limits and the available UTXOs.
@@ -28,10 +28,10 @@ pub struct Request<'a> {
     /// The maximum number of inputs that the wallet's signers can sign together.
     pub most_inputs: usize,
     /// Confirmed UTXOs that may be spent.
-    pub coins: &'a [Coin],
+    pub coins: &'a [Utxo],
     /// UTXOs that must be spent. If an earlier payment of the account was cancelled, an output of
     /// that cancellation is among them. So if the payment took effect after all, this one is invalid.
-    pub keep: &'a [Coin],
+    pub keep: &'a [Utxo],
 }
 
 /// The selected UTXOs. `inputs = amount + change + fee`, or `inputs = amount + change` if the
@@ -39,7 +39,7 @@ pub struct Request<'a> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Plan {
     /// Sorted by outpoint.
-    pub inputs: Vec<Coin>,
+    pub inputs: Vec<Utxo>,
     /// `None` if the change would be dust.
     pub change: Option<Amount>,
     pub fee: Amount,
@@ -70,7 +70,7 @@ pub enum SelectionError {
 /// exceeds the cap, adds another UTXO, so that the change becomes large enough.
 pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
     let goal = Goal::of(request)?;
-    let mut inputs: BTreeMap<&OutPoint, &Coin> =
+    let mut inputs: BTreeMap<&OutPoint, &Utxo> =
         request.keep.iter().map(|coin| (&coin.outpoint, coin)).collect();
     let mut candidates = candidates(request).into_iter();
     let mut refusal = None;
@@ -102,12 +102,12 @@ pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
 }
 
 /// The UTXOs that are worth more than it costs to spend them, the largest first.
-fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Coin> {
+fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Utxo> {
     // A rate is for 1000 virtual bytes, which are 4000 weight units.
     let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
     // If the amount includes the fee, the payee bears the cost of each input.
-    let is_worth = |coin: &&Coin| request.includes_fee || coin.amount > cost;
-    let mut coins: Vec<&Coin> = request.coins.iter().filter(is_worth).collect();
+    let is_worth = |coin: &&Utxo| request.includes_fee || coin.amount > cost;
+    let mut coins: Vec<&Utxo> = request.coins.iter().filter(is_worth).collect();
     coins.sort_by_key(|coin| (Reverse(coin.amount), &coin.outpoint));
     coins
 }

@@ -14,7 +14,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     Address, Amount, Branch, Bytes, Txid,
-    wallet::{Coin, ActiveWallet, OutPoint},
+    wallet::{Utxo, ActiveWallet, OutPoint},
 };
 
 /// The inputs and outputs of a signed transaction.
@@ -48,12 +48,12 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
 }
 
 /// The outputs to the wallet's change address.
-pub(super) fn change(holding: &ActiveWallet, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
+pub(super) fn change(holding: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
     let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = holding.addresses.get(&address?)?.path;
         let outpoint = OutPoint { txid: signed.id.clone(), vout };
-        matches!(path.branch, Branch::Change).then_some(Coin::new(outpoint, amount, path))
+        matches!(path.branch, Branch::Change).then_some(Utxo::new(outpoint, amount, path))
     };
     Ok((0..).zip(signed.pays).filter_map(coin).collect())
 }

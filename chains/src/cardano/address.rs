@@ -14,7 +14,7 @@ use bitcoin::bech32::{self, Bech32, Hrp, primitives::decode::CheckedHrpstring};
 use blake2::{Blake2b, Digest as _, digest::consts::U28};
 use strongroom_domain::{
     Address, AddressPath, Network, Timestamp,
-    key::{Custody, Protocol},
+    key::{KeyScheme, Protocol},
 };
 
 /// The length of a key's or script's hash (BLAKE2b-224).
@@ -113,7 +113,7 @@ pub(super) fn at(
     path: AddressPath,
 ) -> Result<Address, KeyAddressError> {
     let (spending_key, _path) = spending_key(protocol, key, path)?;
-    if path == AddressPath::OWN || protocol.custody() == Custody::Shares {
+    if path == AddressPath::OWN || protocol.scheme() == KeyScheme::Shares {
         return Ok(of_key(network, &spending_key)?);
     }
     let chain = Chain::of(network).map_err(|_| KeyError)?;
@@ -131,10 +131,10 @@ pub(super) fn spending_key(
     key: &[u8],
     path: AddressPath,
 ) -> Result<([u8; 32], Option<KeyPath>), KeyAddressError> {
-    match protocol.custody() {
-        Custody::Shares => Ok((key_at(protocol, key, path)?, path_of(path))),
-        Custody::Whole => Ok((key_at(protocol, key, AddressPath::OWN)?, None)),
-        Custody::Cosigners => Err(NoKey::Protocol { protocol, path }.into()),
+    match protocol.scheme() {
+        KeyScheme::Shares => Ok((key_at(protocol, key, path)?, path_of(path))),
+        KeyScheme::Whole => Ok((key_at(protocol, key, AddressPath::OWN)?, None)),
+        KeyScheme::Cosigners => Err(NoKey::Protocol { protocol, path }.into()),
     }
 }
 

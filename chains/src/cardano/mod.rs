@@ -27,9 +27,9 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, Sums, TokenId, Txid,
+    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, AssetAmounts, TokenId, Txid,
     key::Protocol,
-    wallet::{Coin, OutPoint, SingleUse, Tier},
+    wallet::{Utxo, OutPoint, SingleUse, Tier},
 };
 use transaction::{Output, Transaction};
 
@@ -89,7 +89,7 @@ impl Family for Cardano {
                 || bad(format!("it spends {outpoint}, which isn't reserved for the transfer"));
             reserved.get(input).copied().ok_or_else(unknown)
         });
-        let spent: Vec<&Coin> = spent.collect::<Result<_, _>>()?;
+        let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
         let Paid { payments, coins_with_tokens, total } = Paid::of(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
@@ -141,7 +141,7 @@ impl Family for Cardano {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
+    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         let network = context.holding.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
         let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
@@ -152,7 +152,7 @@ impl Family for Cardano {
             let outpoint = OutPoint { txid: txid.clone(), vout };
             let amount = Amount::new(output.coins.into());
             let tokens = output::tokens(context, output)?;
-            Ok(Coin { outpoint, amount, tokens, path: CHANGE })
+            Ok(Utxo { outpoint, amount, tokens, path: CHANGE })
         };
         outputs.map(coin).collect()
     }
@@ -161,7 +161,7 @@ impl Family for Cardano {
 /// The UTXOs that the log has reserved for the transfer.
 fn reserved<'a>(
     context: &Context<'a>,
-) -> Result<BTreeMap<transaction::Input, &'a Coin>, TransactionError> {
+) -> Result<BTreeMap<transaction::Input, &'a Utxo>, TransactionError> {
     let transfers = context.holding.funds.coins().map_err(bad)?.reserved.iter();
     let matching =
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
@@ -172,7 +172,7 @@ fn reserved<'a>(
 /// What each key signs. Refuses other keys than those of the spent outputs.
 fn sign(
     context: &Context<'_>,
-    spent: &[&Coin],
+    spent: &[&Utxo],
     transaction: &Transaction,
 ) -> Result<Vec<SigningPayload>, TransactionError> {
     let protocol = context.key.plan.protocol;
@@ -193,7 +193,7 @@ struct Paid {
     /// The coins that a payment of tokens takes along.
     coins_with_tokens: Amount,
     /// All outputs and the fee, by asset.
-    total: Sums,
+    total: AssetAmounts,
 }
 
 impl Paid {
@@ -235,8 +235,8 @@ impl Paid {
 }
 
 /// Adds up amounts by asset.
-fn add_up(amounts: impl IntoIterator<Item = (Asset, Amount)>) -> Result<Sums, TransactionError> {
-    let mut sums = Sums::new();
+fn add_up(amounts: impl IntoIterator<Item = (Asset, Amount)>) -> Result<AssetAmounts, TransactionError> {
+    let mut sums = AssetAmounts::new();
     for (asset, amount) in amounts {
         let sum = sums.entry(asset).or_default();
         *sum = sum.checked_add(amount).ok_or_else(|| bad("a sum is above 2^128"))?;

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Amount, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
     transfer::{BatchPayout, TransferRequest},
-    wallet::{Coin, Tier},
+    wallet::{Utxo, Tier},
 };
 
 /// What a node says that transactions cost now, and until when they can be valid.
@@ -76,7 +76,7 @@ impl Planner for Cardano {
         }
         let pays = builder.pays(request, &[])?;
         let mut chosen = utxos.needed_coins()?;
-        let mut others: Vec<&Coin> =
+        let mut others: Vec<&Utxo> =
             utxos.free.iter().filter(|coin| !chosen.contains(coin)).collect();
         // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
         // because others leave more change.
@@ -196,7 +196,7 @@ impl<'a> Builder<'a> {
     }
 
     /// What a transfer pays. The tokens in `moved_coins` go to the same place.
-    fn pays(&self, request: &TransferRequest, moved_coins: &[Coin]) -> Result<Pays, PlanError> {
+    fn pays(&self, request: &TransferRequest, moved_coins: &[Utxo]) -> Result<Pays, PlanError> {
         if request.is_batch() {
             let output = |payout: &BatchPayout| {
                 let to = address::parse(self.network, payout.destination.as_str()).map_err(bad)?;
@@ -225,7 +225,7 @@ impl<'a> Builder<'a> {
     }
 
     /// What UTXOs have together.
-    fn sums(&self, coins: &[Coin]) -> Result<(u64, Bundle), TransactionError> {
+    fn sums(&self, coins: &[Utxo]) -> Result<(u64, Bundle), TransactionError> {
         let mut sum = 0_u64;
         let mut tokens = Bundle::new();
         let add = |sum: u64, more: Amount| {
@@ -247,7 +247,7 @@ impl<'a> Builder<'a> {
     /// more UTXOs would help.
     fn build(
         &self,
-        coins: &[Coin],
+        coins: &[Utxo],
         pays: Option<&Pays>,
         cap: u64,
         max_lost_change: u64,
@@ -278,12 +278,12 @@ impl<'a> Builder<'a> {
     }
 
     /// A transaction without a fee and without change.
-    fn draft(&self, coins: &[Coin], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
+    fn draft(&self, coins: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
         let inputs = coins.iter().map(|coin| Input::of(&coin.outpoint)).collect::<Option<Vec<_>>>();
         let mut inputs =
             inputs.ok_or_else(|| bad("the id of a UTXO's transaction has 32 bytes"))?;
         inputs.sort_unstable();
-        let key = |coin: &Coin| {
+        let key = |coin: &Utxo| {
             address::spending_key(self.protocol, self.key, coin.path).map(|(key, _)| key)
         };
         let mut keys = coins.iter().map(key).collect::<Result<Vec<_>, _>>().map_err(bad)?;

@@ -17,9 +17,9 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, ErrorCode, Spends, Sums, Txid,
+    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, ErrorCode, Spends, AssetAmounts, Txid,
     key::Protocol,
-    wallet::{Coin, Created, OutPoint, Tier, UtxoAdded, Wallet},
+    wallet::{Utxo, Created, OutPoint, Tier, UtxoAdded, Wallet},
 };
 
 const FEE: u64 = 200_000;
@@ -40,11 +40,11 @@ pub(crate) fn quote(network: Network) -> Quote {
 }
 
 /// A payment, or a cancellation, that spends these UTXOs.
-pub(crate) fn unsigned(context: &Context<'_>, coins: &[Coin], pays: Option<&Intent>) -> Bytes {
+pub(crate) fn unsigned(context: &Context<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Bytes {
     transaction(context, coins, pays).unsigned().unwrap().into()
 }
 
-fn transaction(context: &Context<'_>, coins: &[Coin], pays: Option<&Intent>) -> Transaction {
+fn transaction(context: &Context<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Transaction {
     let network = context.holding.network;
     let protocol = context.key.plan.protocol;
     let key = context.key.public_key.as_slice();
@@ -206,13 +206,13 @@ fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
 }
 
 /// A wallet that has 1000 USDX and 5 of another token, and 10 ADA in two UTXOs.
-fn with_tokens() -> (ApprovedWithdrawal, Vec<Coin>, [Asset; 2]) {
+fn with_tokens() -> (ApprovedWithdrawal, Vec<Utxo>, [Asset; 2]) {
     let mut withdrawal = ApprovedWithdrawal::on(Network::CARDANO);
     let [usdx, other] = [("usdx", "a0"), ("other", "b0")].map(|(symbol, policy)| {
         withdrawal.admit(symbol, &format!("native:{}ff", policy.repeat(28)))
     });
-    let tokens = Sums::from([(usdx, Amount::new(1_000)), (other, Amount::new(5))]);
-    let coins = vec![Coin { tokens, ..coin(1, 4_000_000) }, coin(2, 6_000_000)];
+    let tokens = AssetAmounts::from([(usdx, Amount::new(1_000)), (other, Amount::new(5))]);
+    let coins = vec![Utxo { tokens, ..coin(1, 4_000_000) }, coin(2, 6_000_000)];
     withdrawal.intent.fee_cap = Amount::new(2_000_000);
     (withdrawal, coins, [usdx, other])
 }
@@ -264,7 +264,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
 /// Plans the approved payment out of a wallet with these UTXOs.
 fn planned(
     withdrawal: &ApprovedWithdrawal,
-    coins: &[Coin],
+    coins: &[Utxo],
 ) -> Result<(Planned, Spends), PlanError> {
     let key = withdrawal.holding.key;
     let tier = withdrawal.holding.tier;
@@ -278,7 +278,7 @@ fn planned(
         key: withdrawal.key.clone(),
         tier,
         funds: wallet.active().unwrap().funds.clone(),
-        total: Sums::new(),
+        total: AssetAmounts::new(),
         tokens: withdrawal.tokens.clone(),
         spend_next: BTreeSet::new(),
     };
@@ -293,7 +293,7 @@ fn a_payment_that_needs_too_many_utxos_says_so() {
     withdrawal.intent.amount = Amount::new(105_000_000);
     // Approves the changed intent.
     drop(withdrawal.judge(Bytes::default()));
-    let coins: Vec<Coin> = (1..=110).map(|number| coin(number, 1_000_000)).collect();
+    let coins: Vec<Utxo> = (1..=110).map(|number| coin(number, 1_000_000)).collect();
     let none = planned(&withdrawal, &coins).unwrap_err();
     assert!(matches!(none, PlanError::TooLarge(_)), "{none:?}");
 }
@@ -316,7 +316,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         drop(withdrawal.judge(Bytes::default()));
         let (planned, spends) = planned(&withdrawal, &coins).unwrap();
         let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
-        let spent: Vec<Coin> =
+        let spent: Vec<Utxo> =
             coins.into_iter().filter(|coin| spends.contains(&coin.outpoint)).collect();
         withdrawal.reserve(&spent, 0);
         let decoded = Cardano.decode(&withdrawal.of(), &planned.unsigned).unwrap();

@@ -26,14 +26,14 @@ use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
     Address, AddressPath, Aggregate as _, Amount, Asset, Branch, Bytes, FundsModel, Intent,
-    Network, Refusal, ErrorCode, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId, Txid,
-    key::{ActiveKey, CeremonyPlan, Proof, Protocol},
+    Network, Refusal, ErrorCode, SignatureKind, AssetAmounts, Timestamp, Token, Tokens, TransferId, Txid,
+    key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, Move, MoveRequested,
+        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, InternalTransfer, MoveRequested,
         ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
-        Balance, Coin, Coins, DerivedAddress, Funds, ActiveWallet, OutPoint, Reservation, SingleUse,
+        Balance, Utxo, UtxoSet, DerivedAddress, Funds, ActiveWallet, OutPoint, Reservation, SingleUse,
         Tier,
     },
 };
@@ -68,7 +68,7 @@ pub(crate) struct ApprovedWithdrawal {
     pub(crate) tokens: Tokens,
 }
 
-fn native(network: Network, units: u64) -> Sums {
+fn native(network: Network, units: u64) -> AssetAmounts {
     [(network.native_asset(), sats(units))].into()
 }
 
@@ -90,7 +90,7 @@ fn key(protocol: Protocol) -> ActiveKey {
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
-        proof: Proof::Given { epoch: 1 },
+        proof: PossessionStatus::Given { epoch: 1 },
         wallet: Some(id()),
         retired: false,
         proposal: id(),
@@ -111,7 +111,7 @@ fn stranger(network: Network) -> Address {
     crate::address_of(network, &other).unwrap()
 }
 
-fn coins() -> [Coin; 1] {
+fn coins() -> [Utxo; 1] {
     [coin(1, 5_000_000)]
 }
 
@@ -127,7 +127,7 @@ impl ApprovedWithdrawal {
                     SignatureKind::Ecdsa => Protocol::Dkls23Secp256k1,
                     SignatureKind::Ed25519 => Protocol::FrostEd25519,
                 };
-                (key(protocol), paths, Funds::Coins(Coins::default()))
+                (key(protocol), paths, Funds::Coins(UtxoSet::default()))
             }
             FundsModel::Plain | FundsModel::Pooled => {
                 let paths = deposits(2).collect();
@@ -163,7 +163,7 @@ impl ApprovedWithdrawal {
     }
 
     fn approve(&mut self) {
-        let internal = Move {
+        let internal = InternalTransfer {
             from: AddressPath::OWN,
             to: id(),
             rotation: None,
@@ -187,7 +187,7 @@ impl ApprovedWithdrawal {
         self.approve();
         let to = self.intent.wallet;
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        request.internal = Some(Move { from, to, rotation: None, utxos: Vec::new(), allows: None });
+        request.internal = Some(InternalTransfer { from, to, rotation: None, utxos: Vec::new(), allows: None });
         self.record(self.attempt(unsigned));
         self.check()
     }
@@ -196,7 +196,7 @@ impl ApprovedWithdrawal {
         self.transfer.request().unwrap()
     }
 
-    pub(crate) fn reserve(&mut self, coins: &[Coin], account_nonce: u64) {
+    pub(crate) fn reserve(&mut self, coins: &[Utxo], account_nonce: u64) {
         let id = self.transfer_id();
         match &mut self.holding.funds {
             Funds::Coins(coin_funds) => {
@@ -249,7 +249,7 @@ impl ApprovedWithdrawal {
     }
 
     /// A valid payment that the family built. `nonce` is [`NONCE`] or another one.
-    fn payment(&self, intent: &Intent, coins: &[Coin], nonce: u64) -> Bytes {
+    fn payment(&self, intent: &Intent, coins: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
         let context = Context { transfer: Some(transfer), ..self.of() };
@@ -304,7 +304,7 @@ impl ApprovedWithdrawal {
         &self,
         chain: &'static bitcoin::Chain,
         intent: &Intent,
-        coins: &[Coin],
+        coins: &[Utxo],
     ) -> bitcoin::UnsignedTx {
         let to = Destination::parse(chain, intent.destination.as_str()).unwrap();
         let amount = intent.amount.units().try_into().unwrap();
@@ -1048,21 +1048,21 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let output = |vout: u32| {
         let amount = signed.output[vout as usize].value.to_sat();
         let outpoint = OutPoint { txid: transaction.clone(), vout };
-        Coin::new(outpoint, sats(amount), CHANGE)
+        Utxo::new(outpoint, sats(amount), CHANGE)
     };
     let first = output(0);
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
     let judge =
-        |coins: &[Coin]| check_change(&withdrawal.case(), 1, coins).map_err(|refusal| refusal.rule);
+        |coins: &[Utxo]| check_change(&withdrawal.case(), 1, coins).map_err(|refusal| refusal.rule);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "signers would never spend it");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
     for invented in [
         paid,
-        Coin { amount: sats(5_000_000), ..change.clone() },
-        Coin { path: AddressPath::deposit(1), ..change.clone() },
-        Coin { outpoint: another, ..change.clone() },
+        Utxo { amount: sats(5_000_000), ..change.clone() },
+        Utxo { path: AddressPath::deposit(1), ..change.clone() },
+        Utxo { outpoint: another, ..change.clone() },
     ] {
         assert_eq!(judge(&[change.clone(), invented]), Err(ErrorCode::SignerIntentMismatch));
     }
@@ -1080,7 +1080,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal =
-        Some(Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
+        Some(InternalTransfer { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
     let receiver = Some(Context { holding: &holding, ..withdrawal.of() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
@@ -1120,8 +1120,8 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
     let payer = Payer {
         key: withdrawal.key.clone(),
         tier: Tier::Hot,
-        funds: Funds::Coins(Coins { free, ..Coins::default() }),
-        total: Sums::new(),
+        funds: Funds::Coins(UtxoSet { free, ..UtxoSet::default() }),
+        total: AssetAmounts::new(),
         tokens: Tokens::default(),
         spend_next: [].into(),
     };

@@ -7,7 +7,7 @@ use super::{
     right_aligned, unsigned,
 };
 use crate::{AddressError, Payment};
-use strongroom_domain::{Address, Amount, Asset, Intent, Item, Network, Token, TokenId, Tokens};
+use strongroom_domain::{Address, Amount, Asset, Intent, NftId, Network, Token, TokenId, Tokens};
 
 /// Calls `transfer(address,uint256)` of ERC-20. A call begins with the first four bytes of this text's Keccak-256.
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
@@ -22,9 +22,9 @@ pub enum MovedToken {
     /// An amount of the contract's only token.
     Erc20,
     /// An item, of which there is one.
-    Erc721(Item),
+    Erc721(NftId),
     /// An amount of an item.
-    Erc1155(Item),
+    Erc1155(NftId),
 }
 
 /// A call that moves tokens.
@@ -42,7 +42,7 @@ pub struct Transfer {
 impl MovedToken {
     /// `None` if wallets can't hold such tokens, or if the standard has items and none is named, or the other way
     /// round.
-    pub fn of(id: &TokenId, item: Option<Item>) -> Option<Self> {
+    pub fn of(id: &TokenId, item: Option<NftId>) -> Option<Self> {
         match (id.standard(), item) {
             ("erc20" | "bep20", None) => Some(Self::Erc20),
             ("erc721", Some(item)) => Some(Self::Erc721(item)),
@@ -51,7 +51,7 @@ impl MovedToken {
         }
     }
 
-    const fn item(self) -> Option<Item> {
+    const fn item(self) -> Option<NftId> {
         match self {
             Self::Erc20 => None,
             Self::Erc721(item) | Self::Erc1155(item) => Some(item),
@@ -112,10 +112,10 @@ pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amoun
     let (moved, from, to, amount) = match (*function, arguments) {
         (TRANSFER, [to, units]) => (MovedToken::Erc20, [0; 20], account(to), amount(units)),
         (TRANSFER_ITEM, [from, to, item]) => {
-            (MovedToken::Erc721(Item(*item)), account(from), account(to), Amount::new(1))
+            (MovedToken::Erc721(NftId(*item)), account(from), account(to), Amount::new(1))
         }
         (TRANSFER_UNITS, [from, to, item, units, _, _]) => {
-            (MovedToken::Erc1155(Item(*item)), account(from), account(to), amount(units))
+            (MovedToken::Erc1155(NftId(*item)), account(from), account(to), amount(units))
         }
         _ => return None,
     };
@@ -125,7 +125,7 @@ pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amoun
 /// Checks that wallets can pay such a token, and spells its contract as the log does.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     // Any item will do, because only the standard is checked.
-    let item = id.is_collection().then_some(Item([0; 32]));
+    let item = id.is_collection().then_some(NftId([0; 32]));
     if MovedToken::of(id, item).is_none() {
         return Err(wrong_standard(network, id));
     }
@@ -266,7 +266,7 @@ mod tests {
         assert_eq!(asset(&tokens, Network::POLYGON, MovedToken::Erc20), Some(usdc));
         assert_eq!(asset(&tokens, Network::ETHEREUM, MovedToken::Erc20), None);
         let nft = Tokens([(usdc, token(format!("erc721:{contract}")))].into());
-        let item = Item([7; 32]);
+        let item = NftId([7; 32]);
         assert_eq!(asset(&nft, Network::POLYGON, MovedToken::Erc20), None);
         assert_eq!(asset(&nft, Network::POLYGON, MovedToken::Erc1155(item)), None);
         assert_eq!(

@@ -9,12 +9,12 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::Value;
 use strongroom_domain::{
     AddressPath, SignatureKind,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
 };
 
 /// Signs like the holders or the device of a key. Devices sign with the key itself.
 fn sign(sender: Sender<'_>, Message { sign, .. }: &Message) -> [u8; 64] {
-    let path = sign.path.filter(|_| sender.key.plan.protocol.custody() == Custody::Shares);
+    let path = sign.path.filter(|_| sender.key.plan.protocol.scheme() == KeyScheme::Shares);
     match sender.network.signs() {
         SignatureKind::Taproot => schnorr_at(path, sign.hash().unwrap()),
         SignatureKind::Ecdsa => ecdsa_at(path, sign.hash().unwrap()),

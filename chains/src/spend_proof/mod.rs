@@ -13,7 +13,7 @@ use crate::{
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, KeyId, State,
-    key::{ActiveKey, Custody, Protocol, Proven},
+    key::{ActiveKey, KeyScheme, Protocol, Proven},
     statement,
 };
 
@@ -86,7 +86,7 @@ pub fn verify_proof(
 ) -> Result<(), SpendProofError> {
     let protocol = active.plan.protocol;
     let actual = signatures.len();
-    if protocol.custody() != Custody::Cosigners {
+    if protocol.scheme() != KeyScheme::Cosigners {
         let [signature] = signatures else {
             return Err(SpendProofError::Count { wanted: 1, actual });
         };

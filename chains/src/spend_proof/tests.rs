@@ -7,7 +7,7 @@ use bitcoin::{
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, KeyId, LogId, ProposalId, SignerId,
-    key::{ActiveKey, CeremonyPlan, Proof, Protocol},
+    key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     statement,
 };
 
@@ -38,7 +38,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
-        proof: Proof::Awaited,
+        proof: PossessionStatus::Awaited,
         wallet: None,
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),

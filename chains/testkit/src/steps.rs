@@ -4,14 +4,14 @@ use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, tra
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, Event, Intent,
     PersonId, ProposalId, Refusal, ErrorCode,
-    charter::{Machine, PeopleChange, Role},
-    deposit::{DepositSeen, Origin},
+    charter::{ServiceAccount, PeopleChange, Role},
+    deposit::{DepositSeen, DepositOrigin},
     policy::{Label, Policy},
     proposal::{Booking, Subject},
-    signer::{ProgramReport, Running},
+    signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
     transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
-    wallet::{AddressDerived, Coin, OutPoint},
+    wallet::{AddressDerived, Utxo, OutPoint},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -44,7 +44,7 @@ pub trait Steps {
     /// Enrolls a service account for 30 days. Its key is [`key_of`] its ID.
     fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>);
     /// Records the build that signer `n` reports, with an optional remote attestation.
-    fn report_build(&mut self, n: u8, running: Running, enclave: Option<Bytes>);
+    fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>);
     /// Records an address. A deposit address belongs to the client's account.
     fn derive_address(
         &mut self,
@@ -130,7 +130,7 @@ impl Steps for TestLedger {
     }
 
     fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>) {
-        self.pass_proposal(Subject::People(PeopleChange::EnrolMachine(Machine {
+        self.pass_proposal(Subject::People(PeopleChange::EnrolMachine(ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [role].into(),
@@ -140,7 +140,7 @@ impl Steps for TestLedger {
         })));
     }
 
-    fn report_build(&mut self, n: u8, running: Running, enclave: Option<Bytes>) {
+    fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>) {
         let (signer, at) = (signer(n), self.now);
         let signature = sign(&key_of(signer.0), &statement::program(LOG, signer, &running, at));
         let report = ProgramReport { running, enclave, at, signature };
@@ -188,7 +188,7 @@ impl Steps for TestLedger {
             account: ids.account(),
             asset: ids.asset(),
             amount: Amount::new(amount),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place: ids.deposit_place(n),
             block: block(n),
             senders: None,
@@ -253,7 +253,7 @@ impl Steps for TestLedger {
             signed.map_or_else(|| "".into(), |signed| signed.transaction.clone());
         let outpoint = OutPoint { txid: transaction.clone(), vout: 1 };
         let path = AddressPath { branch: Branch::Change, index: 0 };
-        let utxo = (change > 0).then(|| Coin::new(outpoint, Amount::new(change), path));
+        let utxo = (change > 0).then(|| Utxo::new(outpoint, Amount::new(change), path));
         let (block, paid, fee) = (block(n), Amount::new(paid), Amount::new(fee));
         let confirmed =
             Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };

@@ -8,13 +8,13 @@ use strongroom_domain::{
     AccountId, Address, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, TransferId,
     WalletId,
     call::{Call, Function},
-    clearance::Check,
+    clearance::ScreeningCheck,
     policy::{
-        AllowlistDates, CENTS, Case, Facts, Groups, Label, Policy, PolicyDecision, Quorums,
-        Requirement, Span, parse_amount, places,
+        AllowlistDates, CENTS, PolicyInput, PolicyContext, Groups, Label, Policy, PolicyDecision, Quorums,
+        Requirement, TimeSpan, parse_amount, places,
     },
     price::{Prices, Quote},
-    usage::{Requested, Usage},
+    usage::{CountedRequest, Usage},
     wallet::Tier,
 };
 use uuid::Uuid;
@@ -55,9 +55,9 @@ struct Example {
     /// Default: Monday, 2026-11-23, at noon.
     at: Option<Timestamp>,
     /// How long the destination has been on the allowlist. Default: since the log began.
-    listed_for: Option<Span>,
+    listed_for: Option<TimeSpan>,
     price: Option<String>,
-    price_age: Option<Span>,
+    price_age: Option<TimeSpan>,
     /// Earlier transfers of the same wallet, client, initiator, asset and destination.
     #[serde(default)]
     before: Vec<Earlier>,
@@ -68,16 +68,16 @@ struct Example {
     /// Who must approve, such as `2 of treasury`.
     #[serde(default)]
     needs: Vec<String>,
-    delay: Option<Span>,
+    delay: Option<TimeSpan>,
     /// What compliance must clear first, such as `travel-rule`.
     #[serde(default)]
-    checks: BTreeSet<Check>,
+    checks: BTreeSet<ScreeningCheck>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Earlier {
-    ago: Span,
+    ago: TimeSpan,
     amount: String,
 }
 
@@ -177,9 +177,9 @@ impl Example {
                 decision.quorums.approvals()
             ));
         }
-        let delay = self.delay.unwrap_or(Span(0));
+        let delay = self.delay.unwrap_or(TimeSpan(0));
         if decision.delay_s != delay.0 {
-            let actual = Span(decision.delay_s);
+            let actual = TimeSpan(decision.delay_s);
             differs.push(format!("expected a time lock of {delay}, but got {actual}"));
         }
         if !decision.checks.keys().eq(&self.checks) {
@@ -192,7 +192,7 @@ impl Example {
 
     fn decide(&self, policy: &Policy, groups: &Groups) -> Result<PolicyDecision> {
         let at = self.at.unwrap_or(Timestamp::from_micros(DEFAULT_TIME_US));
-        let ago = |span: Span| {
+        let ago = |span: TimeSpan| {
             let micros = span.0.saturating_mul(1_000_000);
             Timestamp::from_micros(at.micros().saturating_sub(micros))
         };
@@ -205,7 +205,7 @@ impl Example {
         )]);
         let prices = self.prices(policy, &ago)?;
         let usage = self.usage(&intent, &ago, places(&policy.tokens, self.asset)?)?;
-        let case = Case {
+        let case = PolicyInput {
             intent: &intent,
             maker: self.maker(),
             client: self.client(),
@@ -215,7 +215,7 @@ impl Example {
             // The newest price counts, and people ask for the transfer, not the server.
             priced: None,
             refills: None,
-            facts: Facts {
+            facts: PolicyContext {
                 groups,
                 destinations_since: &since,
                 usage: &usage,
@@ -270,7 +270,7 @@ impl Example {
         })
     }
 
-    fn prices(&self, policy: &Policy, ago: &impl Fn(Span) -> Timestamp) -> Result<Prices> {
+    fn prices(&self, policy: &Policy, ago: &impl Fn(TimeSpan) -> Timestamp) -> Result<Prices> {
         let Some(price) = &self.price else { return Ok(Prices::default()) };
         let source = policy
             .prices
@@ -280,7 +280,7 @@ impl Example {
             asset: self.asset,
             currency: source.currency.clone(),
             minor_units: parse_amount(price, CENTS)?,
-            at: ago(self.price_age.unwrap_or(Span(0))),
+            at: ago(self.price_age.unwrap_or(TimeSpan(0))),
         };
         Ok([quote].into_iter().collect())
     }
@@ -288,7 +288,7 @@ impl Example {
     fn usage(
         &self,
         intent: &Intent,
-        ago: &impl Fn(Span) -> Timestamp,
+        ago: &impl Fn(TimeSpan) -> Timestamp,
         decimals: u8,
     ) -> Result<Usage> {
         let mut earlier = Vec::with_capacity(self.before.len());
@@ -300,7 +300,7 @@ impl Example {
         earlier.sort();
         let mut usage = Usage::default();
         for (time, transfer, amount) in earlier {
-            usage.count(Requested {
+            usage.count(CountedRequest {
                 transfer,
                 time,
                 wallet: intent.wallet,

@@ -18,7 +18,7 @@ use strongroom_domain::{
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
-        PriceSource, RuleText, ScreeningOutcome, Span, TravelRules, Upkeep, Visits, format_amount,
+        PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Upkeep, Visits, format_amount,
         parse_amount,
     },
 };
@@ -30,8 +30,8 @@ const SCHEMA: u32 = 1;
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct PolicyText {
     schema: u32,
-    proposals_stay_open: Span,
-    prove_reserves_every: Option<Span>,
+    proposals_stay_open: TimeSpan,
+    prove_reserves_every: Option<TimeSpan>,
     /// Such as `2 of programs`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     bookings: Vec<String>,
@@ -83,15 +83,15 @@ struct PricesText {
     /// The price source's public key (Ed25519), in hex.
     key: Bytes,
     currency: Label,
-    max_age: Span,
+    max_age: TimeSpan,
 }
 
 /// For offline signers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct VisitsText {
-    max_age: Span,
-    transfers_stay_open: Span,
+    max_age: TimeSpan,
+    transfers_stay_open: TimeSpan,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -136,14 +136,14 @@ struct KeepText {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct ClientsText {
     classes: Vec<Label>,
-    server_admits_for: Option<Span>,
+    server_admits_for: Option<TimeSpan>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct ListsText {
     need: BTreeSet<Label>,
-    max_age: Span,
+    max_age: TimeSpan,
     /// In per cent.
     names_at: u8,
 }
@@ -157,7 +157,7 @@ impl ComplianceText {
             services: self.services,
             clients: self.clients.map(|ClientsText { classes, server_admits_for }| ClientRules {
                 classes,
-                server_admits_for_s: server_admits_for.map(|Span(seconds)| seconds),
+                server_admits_for_s: server_admits_for.map(|TimeSpan(seconds)| seconds),
             }),
             travel_rule: self.travel_rule.map(|travel| travel.0),
             sample: self.sample,
@@ -167,11 +167,11 @@ impl ComplianceText {
     fn of(rules: ComplianceRules) -> Self {
         let ListRules { need, max_age_s, names_at } = rules.lists;
         Self {
-            lists: ListsText { need, max_age: Span(max_age_s), names_at },
+            lists: ListsText { need, max_age: TimeSpan(max_age_s), names_at },
             keep_years: rules.keep_years,
             services: rules.services,
             clients: rules.clients.map(|ClientRules { classes, server_admits_for_s }| {
-                ClientsText { classes, server_admits_for: server_admits_for_s.map(Span) }
+                ClientsText { classes, server_admits_for: server_admits_for_s.map(TimeSpan) }
             }),
             travel_rule: rules.travel_rule.map(Travel),
             sample: rules.sample,
@@ -287,8 +287,8 @@ pub fn write(policy: &Policy) -> Result<String> {
     };
     let text = PolicyText {
         schema: SCHEMA,
-        proposals_stay_open: Span(policy.proposal_lifetime_s),
-        prove_reserves_every: policy.reserves_every_s.map(Span),
+        proposals_stay_open: TimeSpan(policy.proposal_lifetime_s),
+        prove_reserves_every: policy.reserves_every_s.map(TimeSpan),
         bookings: policy.bookings.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
         settled_after: policy.settled_after.clone(),
@@ -298,11 +298,11 @@ pub fn write(policy: &Policy) -> Result<String> {
         prices: policy.prices.as_ref().map(|source| PricesText {
             key: source.key.clone(),
             currency: source.currency.clone(),
-            max_age: Span(source.max_age_s),
+            max_age: TimeSpan(source.max_age_s),
         }),
         visits: policy.visits.map(|visits| VisitsText {
-            max_age: Span(visits.max_age_s),
-            transfers_stay_open: Span(visits.transfer_lifetime_s),
+            max_age: TimeSpan(visits.max_age_s),
+            transfers_stay_open: TimeSpan(visits.transfer_lifetime_s),
         }),
         compliance: policy.compliance.clone().map(ComplianceText::of),
         destinations: policy.destinations.iter().map(destination).collect(),

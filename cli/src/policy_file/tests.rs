@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::policy::{
-    Day, Demand, Hours, Kind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
+    Day, RuleEffect, Hours, EffectKind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
 };
 
 use super::{Examples, WELL_KNOWN, read, write};
@@ -24,13 +24,13 @@ fn every_kind_of_rule_is_written_and_read_back() {
     let mut kinds = BTreeSet::new();
     for row in PAGE.lines().filter(|line| line.starts_with("| `")) {
         let example = row.trim_end_matches(" |").rsplit(" | ").next().unwrap();
-        let demand: Demand = serde_json::from_str(example.trim_matches('`')).unwrap();
+        let demand: RuleEffect = serde_json::from_str(example.trim_matches('`')).unwrap();
         kinds.insert(demand.kind());
         policy.rules = vec![PolicyRule { id: id.clone(), scope: Scope::default(), demand }];
         let text = write(&policy).unwrap();
         assert_eq!(read(&text, 1).unwrap(), policy, "{text}");
     }
-    assert!(kinds.iter().eq(Kind::ALL), "{kinds:?}");
+    assert!(kinds.iter().eq(EffectKind::ALL), "{kinds:?}");
 }
 
 #[test]
@@ -40,10 +40,10 @@ fn an_officer_writes_rules_of_many_kinds() {
     let kinds: BTreeSet<_> = policy.rules.iter().map(|rule| rule.demand.kind()).collect();
     assert_eq!(kinds.len(), 14, "{kinds:?}");
     let has =
-        |wanted: &dyn Fn(&Demand) -> bool| policy.rules.iter().any(|rule| wanted(&rule.demand));
+        |wanted: &dyn Fn(&RuleEffect) -> bool| policy.rules.iter().any(|rule| wanted(&rule.demand));
     assert!(has(&|demand| matches!(
         demand,
-        Demand::Velocity(Velocity {
+        RuleEffect::Velocity(Velocity {
             window_s: 3_600,
             max: VelocityLimit::Count { transfers: 20 },
             ..
@@ -51,7 +51,7 @@ fn an_officer_writes_rules_of_many_kinds() {
     )));
     assert!(has(&|demand| matches!(
         demand,
-        Demand::Hours(Hours { days, from_minute: 480, to_minute: 1_200 })
+        RuleEffect::Hours(Hours { days, from_minute: 480, to_minute: 1_200 })
             if !days.contains(&Day::Sunday)
     )));
 }

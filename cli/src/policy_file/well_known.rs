@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Deserialize;
 use strongroom_domain::{
     Asset,
-    policy::{Finding, Policy},
+    policy::{LintFinding, Policy},
 };
 
 use super::{TokenText, token};
@@ -21,7 +21,7 @@ struct File {
 
 /// Finds tokens of a policy that have the name of a well-known one and another contract, or its contract and other
 /// decimals. With those, people would approve another amount than they read.
-pub(crate) fn imitations(policy: &Policy) -> Result<Vec<Finding>> {
+pub(crate) fn imitations(policy: &Policy) -> Result<Vec<LintFinding>> {
     let file: File = toml::from_str(WELL_KNOWN)?;
     let mut findings = Vec::new();
     for (name, text) in file.tokens {
@@ -37,7 +37,7 @@ pub(crate) fn imitations(policy: &Policy) -> Result<Vec<Finding>> {
             } else {
                 continue;
             };
-            findings.extend(Finding::of_token(asset, reason));
+            findings.extend(LintFinding::of_token(asset, reason));
         }
     }
     Ok(findings)

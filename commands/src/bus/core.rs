@@ -4,7 +4,7 @@
 use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
-use strongroom_domain::{Actor, Command, Event, Recorded, Refusal, ErrorCode, State, Stream, Timestamp};
+use strongroom_domain::{Actor, Command, Event, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp};
 use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;
@@ -142,7 +142,7 @@ impl Core {
         command: Command,
         events: Vec<(Stream, Event)>,
     ) -> Result<Pair, CommandError> {
-        let payload = Recorded::payload(&command, &events);
+        let payload = RecordedEntry::payload(&command, &events);
         let payload = payload.map_err(|error| self.stop(error.to_string()))?;
         if payload.len() > PAYLOAD_LIMIT {
             let size = payload.len();
@@ -158,9 +158,9 @@ impl Core {
         let entry = EntryRef { position, time, actor: &actor, payload_root, prev: last.leaf };
         let bytes = entry.encode().map_err(|error| self.stop(error.to_string()))?;
         let head = Head { position, leaf: leaf_hash(&bytes) };
-        let recorded = Recorded { head, time, command, events };
+        let recorded = RecordedEntry { head, time, command, events };
         // Signers see only the bytes. A value that doesn't survive its own encoding would stop them for good.
-        if Recorded::read(&entry, head.leaf, &payload).as_ref() != Ok(&recorded) {
+        if RecordedEntry::read(&entry, head.leaf, &payload).as_ref() != Ok(&recorded) {
             let reason =
                 "its entry would not decode to the same command and events: check its values";
             return Err(Refusal::new(ErrorCode::LogUnlawful, reason).into());

@@ -11,7 +11,7 @@ use crate::worker::{Next, StepError};
 use std::time::Duration;
 use strongroom_domain::{
     Actor, Command, KeyId, SignerId,
-    key::{Change, Quarantined},
+    key::{ShareChange, Quarantined},
     protocol::SessionPurpose,
 };
 use tokio::time::Instant;
@@ -36,7 +36,7 @@ impl Ceremonies {
     pub(super) async fn change_shares(
         &self,
         key: KeyId,
-        change: &Change,
+        change: &ShareChange,
         tries: &mut Tries,
     ) -> Result<Next, StepError> {
         // The time to wait for holders begins anew with each epoch, and after a restart of the
@@ -76,7 +76,7 @@ impl Ceremonies {
 
     /// How long a change waits for a holder. A signer that joins without helpers gets its share from a backup, which
     /// people must restore first. That takes much longer than a restart.
-    const fn holder_timeout(&self, change: &Change) -> Duration {
+    const fn holder_timeout(&self, change: &ShareChange) -> Duration {
         if change.request.joining.is_some() && change.request.helpers.is_empty() {
             RESTORE_TIMEOUT
         } else {
@@ -86,7 +86,7 @@ impl Ceremonies {
 
     /// Retries the change under a new epoch. Nothing shows which helper caused the failure, so the
     /// server chooses others if there are enough.
-    async fn retry_change(&self, key: KeyId, change: &Change, reason: String) -> Result<(), Stop> {
+    async fn retry_change(&self, key: KeyId, change: &ShareChange, reason: String) -> Result<(), Stop> {
         tracing::warn!(%key, epoch = change.epoch, reason, "retrying a change of shares");
         let joining_signer = change.request.joining.map(|joining| joining.signer);
         let holders = change.holders.values().copied();

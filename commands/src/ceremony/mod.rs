@@ -21,7 +21,7 @@ use crate::{
 use std::time::Duration;
 use strongroom_domain::{
     KeyId, Stream,
-    key::{Change, Key},
+    key::{ShareChange, Key},
 };
 
 /// The job. Its items are the keys that are being generated or whose shares change.
@@ -74,6 +74,6 @@ impl Job for Ceremonies {
 }
 
 /// The key's change of shares, once its quorum has approved it.
-fn change(key: &Key) -> Option<&Change> {
+fn change(key: &Key) -> Option<&ShareChange> {
     key.existing().ok()?.change.as_ref().filter(|change| change.approved)
 }

@@ -6,7 +6,7 @@ use crate::{signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     ErrorCode, SignerId,
-    key::{Custody, Key},
+    key::{KeyScheme, Key},
     protocol::{PrivateMessage, SignerResponse},
 };
 
@@ -25,13 +25,13 @@ pub enum Step {
 pub fn step(key: &Key) -> Step {
     let Key::Ceremony(ceremony) = key else { return Step::Over };
     let holders = &ceremony.plan.participants;
-    match ceremony.plan.protocol.custody() {
-        Custody::Whole => {
+    match ceremony.plan.protocol.scheme() {
+        KeyScheme::Whole => {
             // The first signer generates the key. Then the others confirm their copies one by one.
             let next = holders.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.map_or(Step::Over, |signer| Step::Alone(*signer))
         }
-        Custody::Shares | Custody::Cosigners => Step::Rounds(holders.clone()),
+        KeyScheme::Shares | KeyScheme::Cosigners => Step::Rounds(holders.clone()),
     }
 }
 

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use strongroom_chains::planner;
 use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, MoveLimits, Tokens,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
     max_move_cost,
-    wallet::{Balance, ChainAccount, Coin, Coins, Funds, ActiveWallet, OutPoint},
+    wallet::{Balance, ChainAccount, Utxo, UtxoSet, Funds, ActiveWallet, OutPoint},
 };
 
 /// Returns what a move of an asset with this many inputs costs now. `None` on overflow.
@@ -76,8 +76,8 @@ pub(super) fn max_coins(holding: &ActiveWallet, key: &ActiveKey) -> usize {
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
 /// cosigners' wallets, because people would have to sign for joining UTXOs.
-pub(super) fn has_too_many_coins(holding: &ActiveWallet, coins: &Coins, key: &ActiveKey) -> bool {
-    key.plan.protocol.custody() != Custody::Cosigners && coins.free.len() > max_coins(holding, key)
+pub(super) fn has_too_many_coins(holding: &ActiveWallet, coins: &UtxoSet, key: &ActiveKey) -> bool {
+    key.plan.protocol.scheme() != KeyScheme::Cosigners && coins.free.len() > max_coins(holding, key)
 }
 
 impl Choosing<'_> {
@@ -99,9 +99,9 @@ impl Choosing<'_> {
 
     /// If the wallet is given up, the largest UTXOs go first, so that most of the money is safe
     /// soon. Otherwise joins the smallest ones if there are too many.
-    fn choose_coins(&self, coins: &Coins) -> Choice {
+    fn choose_coins(&self, coins: &UtxoSet) -> Choice {
         let max_coins = max_coins(self.holding, self.key);
-        let free: Vec<&Coin> = if self.is_given_up() {
+        let free: Vec<&Utxo> = if self.is_given_up() {
             coins.free.largest_first().take(max_coins).collect()
         } else if has_too_many_coins(self.holding, coins, self.key)
             && let Some(coin_cost) = self.coin_cost()

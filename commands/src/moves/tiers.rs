@@ -15,8 +15,8 @@ use strongroom_domain::{
     ceiling_of,
     charter::Role,
     is_being_refilled, is_excess_moving, max_move_cost,
-    policy::{Demand, WalletCeiling},
-    wallet::{Coin, Funds, ActiveWallet, OutPoint},
+    policy::{RuleEffect, WalletCeiling},
+    wallet::{Utxo, Funds, ActiveWallet, OutPoint},
 };
 
 /// Whether a wallet has too much or too little of anything.
@@ -33,7 +33,7 @@ fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) 
     }
     // The wallet may have nothing yet of an asset that has a ceiling.
     let named = charter.policy.rules.iter().filter_map(|rule| {
-        let Demand::WalletCeiling(ceiling) = &rule.demand else { return None };
+        let RuleEffect::WalletCeiling(ceiling) = &rule.demand else { return None };
         Some(ceiling.asset).filter(|asset| holding.network.holds(*asset))
     });
     let mut assets = holding.funds.assets(holding.network.native_asset());
@@ -134,7 +134,7 @@ fn move_excess(
 /// Takes UTXOs in the given order, the largest first, until they are worth `wanted`. So none of them is
 /// superfluous. Returns them, and how much of `wanted` they are worth.
 fn take_coins<'a>(
-    coins: impl Iterator<Item = &'a Coin>,
+    coins: impl Iterator<Item = &'a Utxo>,
     wanted: Amount,
     max_coins: usize,
 ) -> (Vec<OutPoint>, Amount) {
@@ -185,9 +185,9 @@ mod tests {
     fn a_move_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
         let coins = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
             let outpoint = OutPoint { txid: "ab".into(), vout };
-            Coin::new(outpoint, Amount::new(amount), AddressPath::OWN)
+            Utxo::new(outpoint, Amount::new(amount), AddressPath::OWN)
         });
-        let coins: Vec<Coin> = coins.collect();
+        let coins: Vec<Utxo> = coins.collect();
         let taken = |wanted, max| {
             let (taken, worth) = take_coins(coins.iter(), Amount::new(wanted), max);
             (taken.into_iter().map(|outpoint| outpoint.vout).collect::<Vec<_>>(), worth.units())

@@ -10,7 +10,7 @@ mod drive;
 pub(crate) use drive::{Stop, wait};
 
 use crate::{Bus, checkpoints::Checkpoints, signers::Signers};
-use strongroom_domain::key::{ActiveKey, Key, Proof};
+use strongroom_domain::key::{ActiveKey, Key, PossessionStatus};
 
 /// The job. Its items are the keys whose holders haven't proven yet that they can sign.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub struct Proofs {
 pub fn unproven_key(key: &Key) -> Option<&ActiveKey> {
     let Ok(active) = key.active() else { return None };
     match active.proof {
-        Proof::Given { epoch } if epoch == active.epoch => None,
-        Proof::Awaited | Proof::Given { .. } => Some(active),
+        PossessionStatus::Given { epoch } if epoch == active.epoch => None,
+        PossessionStatus::Awaited | PossessionStatus::Given { .. } => Some(active),
     }
 }

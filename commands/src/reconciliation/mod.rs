@@ -39,7 +39,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     policy::Label,
     proposal::Proposal,
-    reconciliation::{About, DifferenceFound, DifferenceKind, Gap},
+    reconciliation::{ReconciledRecord, DifferenceFound, DifferenceKind, Gap},
 };
 use strongroom_rpc::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
@@ -448,7 +448,7 @@ fn owner(state: &State, configured: PersonId) -> PersonId {
 }
 
 /// Reduces a shortfall by what our own transactions have spent before the log booked it.
-fn deduct_unbooked(kind: &mut DifferenceKind, unbooked: &BTreeMap<About, Amount>) {
+fn deduct_unbooked(kind: &mut DifferenceKind, unbooked: &BTreeMap<ReconciledRecord, Amount>) {
     let spent = unbooked.get(&kind.about()).copied().unwrap_or_default();
     let explained = kind.gap().shortfall().unwrap_or_default().min(spent);
     if let DifferenceKind::Balance { ledger, .. } = kind {

@@ -10,7 +10,7 @@ use strongroom_domain::{
     Command, Digest, SignerId, State,
     charter::Role,
     check_programs,
-    signer::{ProgramReport, Reach},
+    signer::{ProgramReport, Reachability},
 };
 
 /// What an alarm about a program tells people to do.
@@ -42,7 +42,7 @@ pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<Program
 
 fn is_recorded(state: &State, id: SignerId, report: &ProgramReport) -> bool {
     state.signers.get(&id).is_some_and(|signer| {
-        signer.reach == Reach::Active && signer.running.as_ref() == Some(&report.running)
+        signer.reach == Reachability::Active && signer.running.as_ref() == Some(&report.running)
     })
 }
 

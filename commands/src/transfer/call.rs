@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_chains::Estimate;
 use strongroom_domain::{
-    AddressPath, Intent, ErrorCode, State, Sums, Timestamp, Txid,
+    AddressPath, Intent, ErrorCode, State, AssetAmounts, Timestamp, Txid,
     audit::check_member,
     charter::Role,
     check_allowance,
@@ -153,10 +153,10 @@ impl Transfers {
         let caller = self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OWN))?;
         let node = self.node(intent.network)?;
         let taken = node.tokens_taken(&caller, transaction, block, &tokens).await?;
-        let mut approved = Sums::from([(intent.asset, intent.amount)]);
+        let mut approved = AssetAmounts::from([(intent.asset, intent.amount)]);
         approved.remove(&intent.network.native_asset());
         let Some(taken) = taken.filter(|taken| *taken != approved) else { return Ok(None) };
-        let describe = |sums: &Sums| {
+        let describe = |sums: &AssetAmounts| {
             let parts: Vec<_> =
                 sums.iter().map(|(asset, sum)| tokens.brief(*sum, *asset)).collect();
             if parts.is_empty() { "no tokens".to_owned() } else { parts.join(" and ") }

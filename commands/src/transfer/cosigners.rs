@@ -34,7 +34,7 @@ use strongroom_domain::{
     Bytes, Command, Network, Refusal, ErrorCode, SignerId, Spends, State, TransferId,
     charter::Role,
     check_frozen,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
     policy::Label,
     transfer::{AttemptAuthorised, Attempts, PartiallySigned, Transfer, TransferRequest},
 };
@@ -106,14 +106,14 @@ impl StoredAttempt {
         };
         let Transfer::Signing(attempts) = transfer else { return Ok(transfer.not_now()?) };
         let key = lookup::key(state, attempts.current.key)?.active()?.clone();
-        match key.plan.protocol.custody() {
-            Custody::Cosigners => Ok(Self {
+        match key.plan.protocol.scheme() {
+            KeyScheme::Cosigners => Ok(Self {
                 network: attempts.request.intent.network(),
                 key,
                 current: attempts.current.clone(),
                 partials: attempts.partials.clone(),
             }),
-            Custody::Shares | Custody::Whole => {
+            KeyScheme::Shares | KeyScheme::Whole => {
                 let reason = "it pays from no multisig wallet, so only signers sign it";
                 refuse(ErrorCode::TransferState, reason)
             }

@@ -11,7 +11,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, ErrorCode, State,
     Timestamp, WalletId, decide, judge,
-    policy::{Demand, PolicyRule},
+    policy::{RuleEffect, PolicyRule},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
 };
@@ -128,7 +128,7 @@ fn with_highest_cap(
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
-        let Demand::FeeCap(limit) = &rule.demand else { return None };
+        let RuleEffect::FeeCap(limit) = &rule.demand else { return None };
         Some(limit.max)
     });
     let mut fee_cap = limits.min()?;

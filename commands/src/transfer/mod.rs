@@ -59,7 +59,7 @@ use strongroom_domain::{
     Command, Network, Refusal, ErrorCode, Stream, TransferId, WalletId,
     charter::Role,
     check_request_frozen,
-    clearance::{About, Clearance},
+    clearance::{ScreeningSubject, Clearance},
     clearance_status,
     deposit::BlockRef,
     observation::ChainFact,
@@ -134,8 +134,8 @@ impl Job for Transfers {
             ) => self.items(),
             Wakeup::Entry(Stream::Clearance(id)) => {
                 self.bus.read(|state| match state.clearances.get(&id).and_then(Clearance::about) {
-                    Some(About::Transfer(transfer)) => vec![*transfer],
-                    Some(About::Deposit(_) | About::Address { .. }) | None => Vec::new(),
+                    Some(ScreeningSubject::Transfer(transfer)) => vec![*transfer],
+                    Some(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. }) | None => Vec::new(),
                 })
             }
             Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
@@ -289,7 +289,7 @@ impl Transfers {
         let members = request.payouts().iter().map(|payout| payout.transfer);
         let now = self.bus.now();
         let reason = self.bus.read(|state| {
-            let waiting = |id| clearance_status(state, &About::Transfer(id), now).ok()?.waiting();
+            let waiting = |id| clearance_status(state, &ScreeningSubject::Transfer(id), now).ok()?.waiting();
             members.chain([request.intent.transfer]).find_map(waiting)
         })?;
         Some(self.wait(SHORT_WAIT, reason))

@@ -22,13 +22,13 @@ use strongroom_chains::{Estimate, Payer, PlanError, Planned, Quote, key_address,
 use strongroom_domain::{
     Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     charter::Role,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
     transfer::{Abstention, AttemptAuthorised, TransferRequest},
     wallet::AddressDerived,
 };
 
 const fn is_multisig(key: &ActiveKey) -> bool {
-    matches!(key.plan.protocol.custody(), Custody::Cosigners)
+    matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners)
 }
 
 /// Whether the job `moves` would ask for the same move of a token again if this one failed. It doesn't if the node says

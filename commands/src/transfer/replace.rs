@@ -15,7 +15,7 @@ use strongroom_chains::{Context, Estimate, PlanError, Planned, Stuck, TransferCo
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
     charter::Role,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{Delay, Rejection, RejectionReason, TransactionStatus};
@@ -254,7 +254,7 @@ impl Transfers {
         key: &ActiveKey,
         holders: &[SignerId],
     ) -> Option<Vec<SignerId>> {
-        if matches!(key.plan.protocol.custody(), Custody::Cosigners) {
+        if matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners) {
             return Some(self.signers.admitted(holders));
         }
         let threshold = usize::from(key.plan.threshold);

@@ -15,7 +15,7 @@ use crate::{
 use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
     Bytes, Command, SignerId, Timestamp, TransferId,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
     protocol::{SignerRequest, SignerResponse, SessionPurpose},
     transfer::{AttemptSigned, Attempts},
 };
@@ -94,7 +94,7 @@ impl Transfers {
                 Ok(loaded) => loaded,
                 Err(refusal) => return Ok(wait_for_key(&refusal)),
             };
-        if matches!(key.plan.protocol.custody(), Custody::Cosigners) {
+        if matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners) {
             return self.sign_multisig(id, attempts, memory).await;
         }
         let unusable_keys = self.signers.unusable_keys();
@@ -169,7 +169,7 @@ impl Transfers {
             let reason = format!("no transaction is signed with a {} key", protocol.name());
             return Err(SignError::Failed(reason));
         }
-        if key.plan.protocol.custody() == Custody::Shares {
+        if key.plan.protocol.scheme() == KeyScheme::Shares {
             let signatures = session.run(&self.signers).await;
             let signatures = signatures.map_err(|error| session_error(signers, error))?;
             return assemble(attempts, key, &signatures)

@@ -15,7 +15,7 @@ use strongroom_domain::{
     charter::Role,
     deposit::BlockRef,
     transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
-    wallet::Coin,
+    wallet::Utxo,
 };
 use strongroom_rpc::{ChainNode, Inclusion, Rejection, RejectionReason, TransactionStatus};
 use tokio::time::Instant;
@@ -473,7 +473,7 @@ impl ChainLook<'_> {
     }
 
     /// Returns the outputs that pay a wallet's change address.
-    fn change(&self, to: WalletId, transaction: &Transaction) -> Result<Vec<Coin>, StepError> {
+    fn change(&self, to: WalletId, transaction: &Transaction) -> Result<Vec<Utxo>, StepError> {
         let family = family(self.attempts.request.intent.network())?;
         let change = self.transfers.bus.read(|state| {
             let wallet = Context::of(state, to)?;

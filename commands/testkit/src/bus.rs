@@ -9,7 +9,7 @@ use strongroom_domain::{
     Timestamp, TransferId, WalletId,
     charter::{Enrolment, Role},
     deposit::DepositSeen,
-    key::{CeremonyPlan, Custody, Protocol},
+    key::{CeremonyPlan, KeyScheme, Protocol},
     next_path,
     policy::Policy,
     proposal::Subject,
@@ -109,7 +109,7 @@ pub trait BusExt {
     ) -> (KeyId, ProposalId) {
         let key = KeyId(Uuid::now_v7());
         let proposal = ProposalId(Uuid::now_v7());
-        let spare = usize::from(protocol.custody() == Custody::Cosigners);
+        let spare = usize::from(protocol.scheme() == KeyScheme::Cosigners);
         let threshold = u16::try_from(participants.len() - spare).unwrap();
         let plan = CeremonyPlan { key, protocol, threshold, participants };
         let cosigners = Vec::new();

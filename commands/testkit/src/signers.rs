@@ -12,7 +12,7 @@ use strongroom_commands::{
 use strongroom_domain::{
     Bytes, SignerId,
     charter::Enrolment,
-    key::{Custody, Protocol},
+    key::{KeyScheme, Protocol},
 };
 use strongroom_domain_testkit::{genesis::simulated_signer, names::signer};
 use strongroom_eventlog::{LogVerifier, TreeHead};
@@ -31,10 +31,10 @@ pub fn simulated_signers() -> Vec<Enrolment> {
 
 /// The [`simulated_signers`] that hold a key of this protocol.
 pub fn participants(protocol: Protocol) -> Vec<SignerId> {
-    match protocol.custody() {
-        Custody::Shares => vec![signer(1), signer(2)],
-        Custody::Whole => vec![signer(1)],
-        Custody::Cosigners => panic!("a multisig key needs real signers"),
+    match protocol.scheme() {
+        KeyScheme::Shares => vec![signer(1), signer(2)],
+        KeyScheme::Whole => vec![signer(1)],
+        KeyScheme::Cosigners => panic!("a multisig key needs real signers"),
     }
 }
 

@@ -3,7 +3,7 @@
 use strongroom_chains::address_of;
 use strongroom_domain::{
     AccountId, Address, Amount, Intent, Network, TransferId, WalletId,
-    deposit::{BlockRef, DepositSeen, Origin},
+    deposit::{BlockRef, DepositSeen, DepositOrigin},
 };
 use strongroom_domain_testkit::builders::withdrawal_intent;
 use uuid::Uuid;
@@ -34,7 +34,7 @@ impl TestWallet {
             account: self.account,
             asset: self.network.native_asset(),
             amount: Amount::new(amount),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             senders: None,

@@ -44,7 +44,7 @@ pub enum ApprovalKey {
 /// text that they read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Evidence {
+pub enum VoteEvidence {
     /// From an Ed25519 or a P-256 key, over the statement itself.
     Signature {
         /// 64 bytes. For ECDSA: r and s, 32 bytes each. A signature with the negated s is valid, too,
@@ -96,17 +96,17 @@ impl ApprovalKey {
     }
 
     /// Whether `evidence` is this key's signature for exactly `text`.
-    pub fn verify(&self, text: &str, evidence: &Evidence) -> bool {
+    pub fn verify(&self, text: &str, evidence: &VoteEvidence) -> bool {
         match (self, evidence) {
-            (Self::Ed25519 { key }, Evidence::Signature { signature }) => {
+            (Self::Ed25519 { key }, VoteEvidence::Signature { signature }) => {
                 statement::verify(key, text, signature)
             }
-            (Self::P256 { key }, Evidence::Signature { signature }) => {
+            (Self::P256 { key }, VoteEvidence::Signature { signature }) => {
                 verify_p256(key, text, signature)
             }
             (
                 Self::WebAuthn { key, rp_id, origin, .. },
-                Evidence::Assertion { authenticator_data, client_data, signature },
+                VoteEvidence::Assertion { authenticator_data, client_data, signature },
             ) => p256_key(key).is_some_and(|key| {
                 web_authn::verify(
                     &key,
@@ -118,8 +118,8 @@ impl ApprovalKey {
                     signature,
                 )
             }),
-            (Self::Ed25519 { .. } | Self::P256 { .. }, Evidence::Assertion { .. })
-            | (Self::WebAuthn { .. }, Evidence::Signature { .. }) => false,
+            (Self::Ed25519 { .. } | Self::P256 { .. }, VoteEvidence::Assertion { .. })
+            | (Self::WebAuthn { .. }, VoteEvidence::Signature { .. }) => false,
         }
     }
 }
@@ -137,7 +137,7 @@ fn p256_key(key: &Bytes) -> Option<VerifyingKey> {
     VerifyingKey::from_sec1_bytes(&bytes).ok()
 }
 
-impl Evidence {
+impl VoteEvidence {
     /// Returns the signature's bytes.
     pub const fn signature(&self) -> &Bytes {
         match self {

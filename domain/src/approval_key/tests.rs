@@ -41,18 +41,18 @@ fn authenticator_data(rp: &str, flags: u8) -> Vec<u8> {
     data
 }
 
-fn asserted(authenticator_data: Vec<u8>, client_data: &str) -> Evidence {
+fn asserted(authenticator_data: Vec<u8>, client_data: &str) -> VoteEvidence {
     let mut signed = authenticator_data.clone();
     signed.extend_from_slice(&Sha256::digest(client_data));
     let signature: Signature = secret().sign(&signed);
-    Evidence::Assertion {
+    VoteEvidence::Assertion {
         authenticator_data: Bytes(authenticator_data),
         client_data: Bytes(client_data.as_bytes().to_vec()),
         signature: Bytes(signature.to_der().as_bytes().to_vec()),
     }
 }
 
-fn valid_assertion() -> Evidence {
+fn valid_assertion() -> VoteEvidence {
     asserted(authenticator_data(RP, FLAGS), &client_data())
 }
 
@@ -126,7 +126,7 @@ fn an_authenticator_must_confirm_the_relying_party_and_person() {
 
 #[test]
 fn the_signature_covers_the_authenticator_and_client_data() {
-    let Evidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
+    let VoteEvidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
     else {
         unreachable!()
     };
@@ -134,7 +134,7 @@ fn the_signature_covers_the_authenticator_and_client_data() {
         let authenticator_data = authenticator_data.clone();
         let client_data = client_data.clone();
         let signature = signature.clone();
-        let evidence = Evidence::Assertion { authenticator_data, client_data, signature };
+        let evidence = VoteEvidence::Assertion { authenticator_data, client_data, signature };
         passkey().verify(TEXT, &evidence)
     };
     assert!(with(&authenticator_data, &client_data, &signature));
@@ -156,7 +156,7 @@ fn the_signature_covers_the_authenticator_and_client_data() {
 /// Each ECDSA signature has a second valid form. Authenticators and tokens produce either.
 #[test]
 fn both_forms_of_an_ecdsa_signature_are_valid() {
-    let Evidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
+    let VoteEvidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
     else {
         unreachable!()
     };
@@ -165,7 +165,7 @@ fn both_forms_of_an_ecdsa_signature_are_valid() {
     let other = Signature::from_scalars(r.to_bytes(), (-*s).to_bytes()).expect("the other s");
     assert_ne!(made, other);
     let signature = Bytes(other.to_der().as_bytes().to_vec());
-    let evidence = Evidence::Assertion { authenticator_data, client_data, signature };
+    let evidence = VoteEvidence::Assertion { authenticator_data, client_data, signature };
     assert!(passkey().verify(TEXT, &evidence));
 }
 
@@ -173,7 +173,7 @@ fn both_forms_of_an_ecdsa_signature_are_valid() {
 fn a_p256_key_signs_the_statement_itself() {
     let key = ApprovalKey::P256 { key: point() };
     let signature: Signature = secret().sign(TEXT.as_bytes());
-    let evidence = |bytes: &[u8]| Evidence::Signature { signature: Bytes(bytes.to_vec()) };
+    let evidence = |bytes: &[u8]| VoteEvidence::Signature { signature: Bytes(bytes.to_vec()) };
     let raw = signature.to_bytes();
     assert!(key.verify(TEXT, &evidence(&raw)));
     assert!(!key.verify("another text", &evidence(&raw)));
@@ -185,14 +185,14 @@ fn a_p256_key_signs_the_statement_itself() {
 #[test]
 fn each_kind_of_key_accepts_only_its_own_kind_of_evidence() {
     let signature: Signature = secret().sign(TEXT.as_bytes());
-    let plain = Evidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
+    let plain = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
     assert!(!passkey().verify(TEXT, &plain));
     assert!(!ApprovalKey::P256 { key: point() }.verify(TEXT, &valid_assertion()));
     let ed25519 = ed25519_dalek::SigningKey::from_bytes(&[3; 32]);
     let key = ApprovalKey::Ed25519 { key: Bytes(ed25519.verifying_key().to_bytes().to_vec()) };
     let signature =
         Bytes(ed25519_dalek::Signer::sign(&ed25519, TEXT.as_bytes()).to_bytes().to_vec());
-    assert!(key.verify(TEXT, &Evidence::Signature { signature }));
+    assert!(key.verify(TEXT, &VoteEvidence::Signature { signature }));
     assert!(!key.verify(TEXT, &plain));
     assert!(!key.verify(TEXT, &valid_assertion()));
 }
@@ -244,6 +244,6 @@ fn keys_and_evidence_have_one_spelling() {
     assert_eq!(serde_json::from_str::<ApprovalKey>(&json).ok(), Some(passkey()));
     let json = serde_json::to_string(&valid_assertion()).expect("JSON");
     assert!(json.starts_with(r#"{"assertion":{"authenticator_data":""#), "{json}");
-    assert_eq!(serde_json::from_str::<Evidence>(&json).ok(), Some(valid_assertion()));
+    assert_eq!(serde_json::from_str::<VoteEvidence>(&json).ok(), Some(valid_assertion()));
     assert!(serde_json::from_str::<ApprovalKey>(r#"{"p256":{"key":"00","more":1}}"#).is_err());
 }

@@ -4,11 +4,11 @@
 
 mod standing;
 
-pub use standing::{Authorised, AuthorisedMember, check_member};
+pub use standing::{SignableAttempt, AuthorisedMember, check_member};
 
 use crate::{
-    Command, Corrupt, Event, Head, Position, Recorded, RecordedEvent, Refusal, ErrorCode, State, Stream,
-    Timestamp, TransferId, decide, usage::Late,
+    Command, Corrupt, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, ErrorCode, State, Stream,
+    Timestamp, TransferId, decide, usage::LateRequests,
 };
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// the first entry on, or read from a snapshot, which the reader must have made itself.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Audited {
+pub struct VerifiedState {
     state: State,
 }
 
@@ -62,7 +62,7 @@ pub fn decide_entry(
     Ok(events)
 }
 
-impl Audited {
+impl VerifiedState {
     pub const fn state(&self) -> &State {
         &self.state
     }
@@ -76,7 +76,7 @@ impl Audited {
     /// any more, because it may have applied a part of the entry.
     pub fn extend_each(
         &mut self,
-        recorded: &Recorded,
+        recorded: &RecordedEntry,
         check_content: ContentCheck,
         after_each: impl FnMut(&State, RecordedEvent<'_>),
     ) -> Result<(), Violation> {
@@ -102,7 +102,7 @@ impl Audited {
         transfer: TransferId,
         attempt: u32,
         now: Timestamp,
-    ) -> Result<Authorised<'_>, Refusal> {
+    ) -> Result<SignableAttempt<'_>, Refusal> {
         standing::authorised(&self.state, transfer, attempt, now, false)
     }
 
@@ -113,7 +113,7 @@ impl Audited {
         transfer: TransferId,
         attempt: u32,
         now: Timestamp,
-    ) -> Result<Authorised<'_>, Refusal> {
+    ) -> Result<SignableAttempt<'_>, Refusal> {
         standing::authorised(&self.state, transfer, attempt, now, true)
     }
 
@@ -125,7 +125,7 @@ impl Audited {
         &self,
         transfer: TransferId,
         arrived_at: Option<Timestamp>,
-        late: &Late,
+        late: &LateRequests,
     ) -> Result<u64, Refusal> {
         standing::demand_by_own_clock(&self.state, transfer, arrived_at, late)
     }

@@ -10,15 +10,15 @@ use crate::{
     policy::Quorums,
     proposal::{Answers, Approved, Proposal, ProposedTransfer, Subject},
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, Transfer, TransferRequest},
-    usage::Late,
+    usage::LateRequests,
     wallet::ActiveWallet,
 };
 use std::collections::BTreeSet;
 
 /// An attempt that a signer may sign, with everything that it needs to check the transaction. Only
-/// [`super::Audited::authorised`] creates one.
+/// [`super::VerifiedState::authorised`] creates one.
 #[derive(Clone, Debug)]
-pub struct Authorised<'log> {
+pub struct SignableAttempt<'log> {
     intent: &'log Intent,
     attempt: &'log AttemptAuthorised,
     wallet: WalletId,
@@ -36,11 +36,11 @@ pub struct Authorised<'log> {
 #[derive(Clone, Copy, Debug)]
 pub struct AuthorisedMember<'log> {
     pub intent: &'log Intent,
-    /// As [`Authorised::delay_s`].
+    /// As [`SignableAttempt::delay_s`].
     pub delay_s: u64,
 }
 
-impl<'log> Authorised<'log> {
+impl<'log> SignableAttempt<'log> {
     /// The transfers that the attempt pays if it is a batch's, or the call if it grants an allowance. Empty for a
     /// cancellation.
     pub fn members(&self) -> &[AuthorisedMember<'log>] {
@@ -118,7 +118,7 @@ pub(super) fn authorised(
     attempt: u32,
     now: Timestamp,
     has_signed_before: bool,
-) -> Result<Authorised<'_>, Refusal> {
+) -> Result<SignableAttempt<'_>, Refusal> {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     // Once a signature is in the log, nobody needs another one.
@@ -168,7 +168,7 @@ pub(super) fn authorised(
     if attempts.returns != Some(ReturnPurpose::Cancellation) && !request.is_batch() {
         check_hold(state, request)?;
     }
-    Ok(Authorised {
+    Ok(SignableAttempt {
         intent,
         attempt: &attempts.current,
         wallet: intent.wallet,
@@ -313,7 +313,7 @@ pub(super) fn demand_by_own_clock(
     state: &State,
     id: TransferId,
     arrived_at: Option<Timestamp>,
-    late: &Late,
+    late: &LateRequests,
 ) -> Result<u64, Refusal> {
     if arrived_at.is_none() && late.is_empty() {
         return Ok(0);

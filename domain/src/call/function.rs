@@ -2,7 +2,7 @@
 //! `deposit(uint256 {amount in usdc}, address {wallet})`. After each type of Solidity's ABI stands what is sent: a fixed
 //! value, or a placeholder. docs/operate/calls.md describes the form.
 
-use crate::{Bytes, Item, TextError, text::as_text};
+use crate::{Bytes, NftId, TextError, text::as_text};
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
 /// The longest function. This also limits how deep tuples can be nested.
@@ -179,7 +179,7 @@ impl ValueType {
             bytes.ok_or_else(|| format!("write 0x and {length} bytes in hexadecimal"))
         };
         let number = |bits: u16| {
-            let number = Item::read(text).filter(|number| number.bits() <= u32::from(bits));
+            let number = NftId::read(text).filter(|number| number.bits() <= u32::from(bits));
             let advice = || format!("write a whole number below 2^{bits}, without leading zeros");
             number.map(|number| number.0.to_vec()).ok_or_else(advice)
         };

@@ -50,7 +50,7 @@ pub struct CallParameter<'a> {
 
 /// The asset that a function takes from the wallet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Takes {
+pub enum CallInputAsset {
     /// It has no `{amount}`. Native coins can be sent along, if the contract accepts them.
     OptionalCoins,
     /// It has `{token}`.
@@ -62,7 +62,7 @@ fn asset_named(network: Network, symbol: &str) -> Option<Asset> {
     format!("{network}/{symbol}").parse().ok()
 }
 
-impl Takes {
+impl CallInputAsset {
     pub fn fits(self, asset: Asset) -> bool {
         match self {
             Self::OptionalCoins => asset.is_native(),
@@ -104,14 +104,14 @@ impl Function {
     }
 
     /// Returns the asset that the function takes. The function must be a policy's, whose symbols were checked.
-    pub fn takes(&self, network: Network) -> Takes {
+    pub fn takes(&self, network: Network) -> CallInputAsset {
         for (_, slot) in self.slots() {
             if let ValueSlot::Amount { symbol } = slot {
                 let asset = symbol.as_ref().and_then(|symbol| asset_named(network, symbol));
-                return asset.map_or(Takes::AnyToken, Takes::Only);
+                return asset.map_or(CallInputAsset::AnyToken, CallInputAsset::Only);
             }
         }
-        Takes::OptionalCoins
+        CallInputAsset::OptionalCoins
     }
 
     /// Returns whether the maker chooses an address. The contract could pass money on to it, although neither the
@@ -153,7 +153,7 @@ impl Function {
         }
         // With the wallet as the owner, a vault's `withdraw` pays also without `{amount}`.
         if self.has_chosen_address()
-            && (takes != Takes::OptionalCoins || self.has(&ValueSlot::Wallet))
+            && (takes != CallInputAsset::OptionalCoins || self.has(&ValueSlot::Wallet))
         {
             return Err(
                 "it could pay, so nobody may choose an address: write `{wallet}` or a fixed one"
@@ -200,9 +200,9 @@ impl Call {
         let takes = self.function.takes(intent.network);
         if !takes.fits(intent.asset) {
             let expected = match takes {
-                Takes::OptionalCoins => intent.network.native_asset().to_string(),
-                Takes::AnyToken => "a fungible token".to_owned(),
-                Takes::Only(asset) => asset.to_string(),
+                CallInputAsset::OptionalCoins => intent.network.native_asset().to_string(),
+                CallInputAsset::AnyToken => "a fungible token".to_owned(),
+                CallInputAsset::Only(asset) => asset.to_string(),
             };
             return refuse(format!("`{name}` needs {expected} as its asset, not {}", intent.asset));
         }
@@ -210,7 +210,7 @@ impl Call {
             return refuse("a call has no invoice, and its fee can't come out of the amount");
         }
         if intent.amount.is_zero() {
-            if takes != Takes::OptionalCoins || self.function.as_str() == Function::RECEIVE {
+            if takes != CallInputAsset::OptionalCoins || self.function.as_str() == Function::RECEIVE {
                 return refuse(format!("`{name}` needs an amount of more than zero"));
             }
         } else if self.function.has_chosen_address() {

@@ -1,6 +1,6 @@
 //! The two short texts that people compare when they found a log: a card's digits, and the pin.
 
-use super::{Enrolment, Link};
+use super::{Enrolment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
@@ -21,7 +21,7 @@ impl Enrolment {
     /// The digits of this signer's card. They cover its id and all its keys.
     pub fn card_digits(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
-        if let Link::Connected { witness_key } = &self.link {
+        if let SignerConnectivity::Connected { witness_key } = &self.link {
             public_keys.push(witness_key.as_slice());
         }
         card_digits(self.id.0, &public_keys)
@@ -89,7 +89,7 @@ mod tests {
             id: SignerId(Uuid::from_u128(1)),
             identity_key: Bytes(vec![2; 32]),
             sealing_key: Bytes(vec![3; 32]),
-            link: Link::Connected { witness_key: Bytes(vec![5; 32]) },
+            link: SignerConnectivity::Connected { witness_key: Bytes(vec![5; 32]) },
             label: None,
             running: None,
         };

@@ -2,7 +2,7 @@
 //! of the charter first, and refused if that would be invalid, for example because too few people
 //! could approve something. `governance.rs` says who must approve changes.
 
-use super::{CharterInForce, Governance, Machine, Person, Role, Witnessing};
+use super::{CharterInForce, Governance, ServiceAccount, Person, Role, Witnessing};
 use crate::{Bytes, Digest, PersonId, Refusal, ErrorCode, approval_key::ApprovalKey, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ pub enum PeopleChange {
         /// SHA-256 of the one-time secret.
         invitation: Digest,
     },
-    EnrolMachine(Machine),
+    EnrolMachine(ServiceAccount),
     RemoveMachine {
         machine: PersonId,
     },
@@ -84,7 +84,7 @@ impl PeopleChange {
     pub const fn person(&self) -> Option<PersonId> {
         match self {
             Self::Enrol(Person { id: person, .. })
-            | Self::EnrolMachine(Machine { id: person, .. })
+            | Self::EnrolMachine(ServiceAccount { id: person, .. })
             | Self::Remove { person }
             | Self::ChangeRights { person, .. }
             | Self::AddKey { person, .. }

@@ -5,7 +5,7 @@
 use super::{CharterInForce, Enrolment, Founded, Governance, Person, Role, Witnessing, invalid};
 use crate::{
     Bytes, LogId, PersonId, Refusal, ErrorCode, Timestamp,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     policy::{AllowlistDates, Label, Policy},
     statement,
 };
@@ -79,7 +79,7 @@ impl Founded {
         let approves = |person: &&Person| person.roles.contains(&Role::Approver) && !person.program;
         for person in self.charter.people.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
-                let evidence = Evidence::Signature { signature: signature.signature.clone() };
+                let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
                 signature.person == person.id
                     && person
                         .approval_key(&signature.key)

@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 /// approved something, not who asked for it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Machine {
+pub struct ServiceAccount {
     /// A random id.
     pub id: PersonId,
     /// The Ed25519 public key with which it signs requests.
@@ -28,7 +28,7 @@ pub struct Machine {
 /// Proves that a machine vouches for what an event says.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Signed {
+pub struct ServiceAccountSignature {
     pub machine: PersonId,
     /// When it signed, by its own clock.
     pub at: Timestamp,
@@ -38,17 +38,17 @@ pub struct Signed {
 
 impl CharterInForce {
     /// A compliance server is a machine with the role compliance.
-    pub(crate) fn compliance_server(&self, id: PersonId) -> Option<&Machine> {
+    pub(crate) fn compliance_server(&self, id: PersonId) -> Option<&ServiceAccount> {
         self.machines.get(&id).filter(|machine| machine.roles.contains(&Role::Compliance))
     }
 
     /// The machines with the role observer.
-    pub fn observers(&self) -> impl Iterator<Item = &Machine> {
+    pub fn observers(&self) -> impl Iterator<Item = &ServiceAccount> {
         self.machines.values().filter(|machine| machine.roles.contains(&Role::Observer))
     }
 
     /// Checks that a compliance server signed this text.
-    pub(crate) fn check_compliance(&self, signed: &Signed, text: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_compliance(&self, signed: &ServiceAccountSignature, text: &str) -> Result<(), Refusal> {
         let Some(machine) = self.compliance_server(signed.machine) else {
             let reason = format!("{} is no machine with the role compliance", signed.machine);
             return ErrorCode::RoleMissing.refuse(reason);
@@ -60,7 +60,7 @@ impl CharterInForce {
     }
 }
 
-impl Machine {
+impl ServiceAccount {
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let id = self.id;
         let is_allowed = |role: &Role| {

@@ -21,10 +21,10 @@ pub use edition::{NEWEST_EDITION, UnknownEdition};
 pub use event::*;
 pub use founding::{CharterText, FoundingSignature};
 pub use governance::Governance;
-pub use machine::{Machine, Signed};
+pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
 pub use resumption::{Resumption, ResumptionSignature};
-pub use signers::{Enrolment, Link, SignerChange};
+pub use signers::{Enrolment, SignerConnectivity, SignerChange};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
 };
@@ -53,7 +53,7 @@ pub struct CharterInForce {
     /// The ML-DSA-44 public key with which it also signs them.
     pub log_key_ml_dsa_44: Bytes,
     pub people: BTreeMap<PersonId, Person>,
-    pub machines: BTreeMap<PersonId, Machine>,
+    pub machines: BTreeMap<PersonId, ServiceAccount>,
     pub signers: BTreeMap<SignerId, Enrolment>,
     /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

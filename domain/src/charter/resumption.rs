@@ -4,7 +4,7 @@
 //! confused.
 
 use super::{CharterInForce, LogResumed, Role};
-use crate::{Bytes, Head, LogId, PersonId, Refusal, ErrorCode, approval_key::Evidence, statement};
+use crate::{Bytes, Head, LogId, PersonId, Refusal, ErrorCode, approval_key::VoteEvidence, statement};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -77,7 +77,7 @@ impl LogResumed {
                 return ErrorCode::ApprovalKeyUnknown.refuse(reason);
             };
             let text = statement::resumption(&self.resumption, signature.person);
-            let evidence = Evidence::Signature { signature: signature.signature.clone() };
+            let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
                 let reason = format!("{} did not sign this resumption", signature.person);
                 return ErrorCode::ApprovalSignature.refuse(reason);

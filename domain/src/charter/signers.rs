@@ -2,7 +2,7 @@
 //! checks that a retired signer holds no key.
 
 use super::{CharterInForce, invalid};
-use crate::{Bytes, Refusal, ErrorCode, SignerId, policy::Label, signer::Running};
+use crate::{Bytes, Refusal, ErrorCode, SignerId, policy::Label, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,17 +39,17 @@ pub struct Enrolment {
     pub identity_key: Bytes,
     /// X25519. Other signers encrypt ceremony messages to it.
     pub sealing_key: Bytes,
-    pub link: Link,
+    pub link: SignerConnectivity,
     /// What people call it at first.
     pub label: Option<Label>,
     /// What it ran when it wrote its card. This counts until its first signed report or visit.
-    pub running: Option<Running>,
+    pub running: Option<SignerBuild>,
 }
 
 /// How a signer gets the log and gives its answers. It never changes, because ids and keys are never
 /// enrolled again.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Link {
+pub enum SignerConnectivity {
     /// Over a network. The signer is also a witness of the log.
     Connected {
         /// Ed25519. Cosigns checkpoints, and signs nothing else.
@@ -71,10 +71,10 @@ struct EnrolmentJson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     label: Option<Label>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    running: Option<Running>,
+    running: Option<SignerBuild>,
 }
 
-impl Link {
+impl SignerConnectivity {
     /// Only a connected signer has a witness key.
     pub fn new(witness_key: Option<Bytes>) -> Self {
         witness_key.map_or(Self::Offline, |witness_key| Self::Connected { witness_key })
@@ -84,7 +84,7 @@ impl Link {
 impl From<EnrolmentJson> for Enrolment {
     fn from(json: EnrolmentJson) -> Self {
         let EnrolmentJson { id, identity_key, sealing_key, label, running, .. } = json;
-        let link = Link::new(json.witness_key);
+        let link = SignerConnectivity::new(json.witness_key);
         Self { id, identity_key, sealing_key, link, label, running }
     }
 }
@@ -93,8 +93,8 @@ impl From<Enrolment> for EnrolmentJson {
     fn from(enrolment: Enrolment) -> Self {
         let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
         let witness_key = match link {
-            Link::Connected { witness_key } => Some(witness_key),
-            Link::Offline => None,
+            SignerConnectivity::Connected { witness_key } => Some(witness_key),
+            SignerConnectivity::Offline => None,
         };
         Self { id, identity_key, sealing_key, witness_key, label, running }
     }
@@ -104,13 +104,13 @@ impl Enrolment {
     /// `None` if the signer is offline, because only connected signers are witnesses.
     pub const fn witness_key(&self) -> Option<&Bytes> {
         match &self.link {
-            Link::Connected { witness_key } => Some(witness_key),
-            Link::Offline => None,
+            SignerConnectivity::Connected { witness_key } => Some(witness_key),
+            SignerConnectivity::Offline => None,
         }
     }
 
     pub const fn is_offline(&self) -> bool {
-        matches!(self.link, Link::Offline)
+        matches!(self.link, SignerConnectivity::Offline)
     }
 }
 

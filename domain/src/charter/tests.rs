@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Digest, Position, ProposalId, Tokens,
     approval_key::ApprovalKey,
-    policy::{Approvals, Demand, Label, PolicyRule, Requirement, Scope},
+    policy::{Approvals, RuleEffect, Label, PolicyRule, Requirement, Scope},
     tests::scenario::given,
 };
 use uuid::Uuid;
@@ -121,7 +121,7 @@ fn founded_with(policy: Policy) -> Founded {
 #[test]
 fn a_policy_names_only_groups_that_exist() {
     let require = vec![Requirement { approvals: 2, group: label("desk") }];
-    let demand = Demand::Approvals(Approvals { require });
+    let demand = RuleEffect::Approvals(Approvals { require });
     let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
     let next = Policy { rules: vec![rule], ..policy(2) };
     given::<Charter>([founded().into()]).when(change(next)).then_refused(ErrorCode::QuorumUnmeetable);

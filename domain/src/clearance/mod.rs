@@ -5,7 +5,7 @@
 use crate::{
     Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, Network, PersonId,
     ProposalId, Refusal, ErrorCode, TextError, Timestamp, TransferId,
-    charter::Signed,
+    charter::ServiceAccountSignature,
     event::events,
     id::derived,
     policy::{Label, LabelError},
@@ -23,23 +23,23 @@ events! {
 
     /// The compliance server or compliance officers answered a check.
     pub struct Answered = "clearance.answered" {
-        pub about: About,
-        pub check: Check,
-        pub answer: Verdict,
+        pub about: ScreeningSubject,
+        pub check: ScreeningCheck,
+        pub answer: ScreeningVerdict,
         /// Commitment to the evidence, which only the compliance server has.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub record: Option<Digest>,
         /// How the client has proven that an address is their own.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub proof: Option<Proof>,
-        pub author: Author,
+        pub proof: Option<AddressOwnershipProof>,
+        pub author: ScreeningAuthor,
     }
 }
 
 /// What an answer of compliance is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum About {
+pub enum ScreeningSubject {
     Transfer(TransferId),
     Deposit(DepositId),
     /// Every payment that this client makes to the address.
@@ -54,7 +54,7 @@ pub enum About {
 /// One question of compliance. Its text is `service:<name>`, `travel-rule`, `ownership`, `lists` or
 /// `observers:<number>`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Check {
+pub enum ScreeningCheck {
     /// A screening service.
     Service(Label),
     /// The other institution has the data that the travel rule demands, and confirmed the address.
@@ -83,7 +83,7 @@ named_enum! {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Verdict {
+pub enum ScreeningVerdict {
     Clear,
     Refuse,
     Waiting(Party),
@@ -92,7 +92,7 @@ pub enum Verdict {
 /// Shows that a client controls an address.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Proof {
+pub enum AddressOwnershipProof {
     /// The address's key signed [`crate::statement::ownership`]. Every reader of the log can verify it.
     Message {
         at: Timestamp,
@@ -105,7 +105,7 @@ pub enum Proof {
     Payment { at: Timestamp, deposit: DepositId },
 }
 
-impl Proof {
+impl AddressOwnershipProof {
     /// When the client gave it.
     pub const fn at(&self) -> Timestamp {
         match self {
@@ -116,11 +116,11 @@ impl Proof {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Author {
+pub enum ScreeningAuthor {
     Server {
         /// The answer doesn't count from then on.
         until: Timestamp,
-        signed: Signed,
+        signed: ServiceAccountSignature,
     },
     /// Compliance officers. Their answer counts until the transfer or deposit is over.
     Officers { proposal: ProposalId },
@@ -129,13 +129,13 @@ pub enum Author {
 /// The newest answer to each check of one transfer, deposit or address.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Clearance {
-    about: Option<About>,
-    newest: BTreeMap<Check, NewestAnswer>,
+    about: Option<ScreeningSubject>,
+    newest: BTreeMap<ScreeningCheck, NewestAnswer>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NewestAnswer {
-    pub answer: Verdict,
+    pub answer: ScreeningVerdict,
     pub record: Option<Digest>,
     /// When it was signed, and until when it counts. `None` for an answer of compliance officers.
     pub period: Option<(Timestamp, Timestamp)>,
@@ -143,7 +143,7 @@ pub struct NewestAnswer {
     pub machine: Option<PersonId>,
 }
 
-impl About {
+impl ScreeningSubject {
     #[must_use]
     pub fn id(&self) -> ClearanceId {
         let id_of = |parts: &[&str]| ClearanceId(derived("strongroom/clearance/v1", parts));
@@ -157,7 +157,7 @@ impl About {
     }
 }
 
-impl fmt::Display for About {
+impl fmt::Display for ScreeningSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Transfer(id) => write!(f, "transfer {id}"),
@@ -169,7 +169,7 @@ impl fmt::Display for About {
     }
 }
 
-impl fmt::Display for Check {
+impl fmt::Display for ScreeningCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Service(name) => write!(f, "service:{name}"),
@@ -181,7 +181,7 @@ impl fmt::Display for Check {
     }
 }
 
-impl FromStr for Check {
+impl FromStr for ScreeningCheck {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
@@ -208,7 +208,7 @@ impl FromStr for Check {
     }
 }
 
-as_text!(Check);
+as_text!(ScreeningCheck);
 
 impl Party {
     /// Who it is, for people.
@@ -222,7 +222,7 @@ impl Party {
     }
 }
 
-impl Verdict {
+impl ScreeningVerdict {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Clear => "clear",
@@ -243,8 +243,8 @@ impl Verdict {
 impl From<&Answered> for NewestAnswer {
     fn from(answered: &Answered) -> Self {
         let (period, machine) = match &answered.author {
-            Author::Server { until, signed } => (Some((signed.at, *until)), Some(signed.machine)),
-            Author::Officers { .. } => (None, None),
+            ScreeningAuthor::Server { until, signed } => (Some((signed.at, *until)), Some(signed.machine)),
+            ScreeningAuthor::Officers { .. } => (None, None),
         };
         Self { answer: answered.answer, record: answered.record, period, machine }
     }
@@ -255,20 +255,20 @@ impl NewestAnswer {
     pub fn clears(&self, max_age_s: u64, now: Timestamp) -> bool {
         let is_current =
             self.period.is_none_or(|(at, until)| now < until && now <= at.plus_seconds(max_age_s));
-        self.answer == Verdict::Clear && is_current
+        self.answer == ScreeningVerdict::Clear && is_current
     }
 }
 
 impl Clearance {
-    pub const fn about(&self) -> Option<&About> {
+    pub const fn about(&self) -> Option<&ScreeningSubject> {
         self.about.as_ref()
     }
 
-    pub fn newest(&self, check: &Check) -> Option<&NewestAnswer> {
+    pub fn newest(&self, check: &ScreeningCheck) -> Option<&NewestAnswer> {
         self.newest.get(check)
     }
 
-    pub fn all(&self) -> impl Iterator<Item = (&Check, &NewestAnswer)> {
+    pub fn all(&self) -> impl Iterator<Item = (&ScreeningCheck, &NewestAnswer)> {
         self.newest.iter()
     }
 }
@@ -288,8 +288,8 @@ impl Aggregate for Clearance {
             // Only a refusal can replace the answer of officers, which has no period. The server's
             // newer answers can replace that refusal, like any other of its own. Officers only ever
             // clear (`decision::clearance::approve`), so there is no refusal of theirs to protect.
-            Some(NewestAnswer { answer: Verdict::Clear, period: None, .. })
-                if answered.answer != Verdict::Refuse =>
+            Some(NewestAnswer { answer: ScreeningVerdict::Clear, period: None, .. })
+                if answered.answer != ScreeningVerdict::Refuse =>
             {
                 refuse("compliance officers have cleared it already")
             }

@@ -3,76 +3,76 @@
 use super::*;
 use crate::{Bytes, PersonId, tests::scenario::given};
 
-fn about() -> About {
-    About::Transfer(TransferId(Uuid::from_u128(1)))
+fn about() -> ScreeningSubject {
+    ScreeningSubject::Transfer(TransferId(Uuid::from_u128(1)))
 }
 
 fn at(seconds: u64) -> Timestamp {
     Timestamp::default().plus_seconds(seconds)
 }
 
-fn by_server(answer: Verdict, seconds: u64) -> Answered {
+fn by_server(answer: ScreeningVerdict, seconds: u64) -> Answered {
     let machine = PersonId(Uuid::from_u128(7));
     let signature = Bytes(vec![7; 64]);
-    let signed = Signed { machine, at: at(seconds), signature };
+    let signed = ServiceAccountSignature { machine, at: at(seconds), signature };
     let until = at(seconds.saturating_add(100));
     Answered {
         about: about(),
-        check: Check::TravelRule,
+        check: ScreeningCheck::TravelRule,
         answer,
         record: None,
         proof: None,
-        author: Author::Server { until, signed },
+        author: ScreeningAuthor::Server { until, signed },
     }
 }
 
-fn by_officers(answer: Verdict) -> Answered {
-    let author = Author::Officers { proposal: ProposalId(Uuid::from_u128(9)) };
+fn by_officers(answer: ScreeningVerdict) -> Answered {
+    let author = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::from_u128(9)) };
     Answered { author, ..by_server(answer, 1) }
 }
 
 #[test]
 fn only_a_newer_answer_replaces_the_last_one() {
-    let with = || given::<Clearance>([by_server(Verdict::Clear, 5).into()]);
-    with().when(by_server(Verdict::Clear, 5)).then_nothing();
+    let with = || given::<Clearance>([by_server(ScreeningVerdict::Clear, 5).into()]);
+    with().when(by_server(ScreeningVerdict::Clear, 5)).then_nothing();
     for seconds in [4, 5] {
-        let older = by_server(Verdict::Refuse, seconds);
+        let older = by_server(ScreeningVerdict::Refuse, seconds);
         with().when(older).then_refused(ErrorCode::ClearanceInvalid);
     }
-    let refused = by_server(Verdict::Refuse, 6);
+    let refused = by_server(ScreeningVerdict::Refuse, 6);
     let clearance = with().when(refused.clone()).then([refused.into()]);
-    assert_eq!(clearance.newest(&Check::TravelRule).unwrap().answer, Verdict::Refuse);
-    with().cannot_be_followed_by(by_server(Verdict::Refuse, 4));
+    assert_eq!(clearance.newest(&ScreeningCheck::TravelRule).unwrap().answer, ScreeningVerdict::Refuse);
+    with().cannot_be_followed_by(by_server(ScreeningVerdict::Refuse, 4));
 }
 
 #[test]
 fn after_officers_cleared_it_the_server_can_only_refuse() {
-    let with = || given::<Clearance>([by_officers(Verdict::Clear).into()]);
-    let waiting = by_server(Verdict::Waiting(Party::Service), 6);
+    let with = || given::<Clearance>([by_officers(ScreeningVerdict::Clear).into()]);
+    let waiting = by_server(ScreeningVerdict::Waiting(Party::Service), 6);
     with().when(waiting).then_refused(ErrorCode::ClearanceInvalid);
-    let refused = by_server(Verdict::Refuse, 6);
+    let refused = by_server(ScreeningVerdict::Refuse, 6);
     with().when(refused.clone()).then([refused.into()]);
 }
 
 /// Both its own period and the age that a rule accepts limit it.
 #[test]
 fn an_answer_counts_only_while_it_is_recent_enough() {
-    let newest = NewestAnswer::from(&by_server(Verdict::Clear, 5));
+    let newest = NewestAnswer::from(&by_server(ScreeningVerdict::Clear, 5));
     assert!(newest.clears(50, at(55)));
     assert!(!newest.clears(50, at(56)));
     assert!(newest.clears(1_000, at(104)));
     assert!(!newest.clears(1_000, at(105)));
-    assert!(!NewestAnswer::from(&by_server(Verdict::Waiting(Party::People), 5)).clears(50, at(6)));
-    assert!(NewestAnswer::from(&by_officers(Verdict::Clear)).clears(50, at(1_000_000)));
+    assert!(!NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::People), 5)).clears(50, at(6)));
+    assert!(NewestAnswer::from(&by_officers(ScreeningVerdict::Clear)).clears(50, at(1_000_000)));
 }
 
 #[test]
 fn a_check_has_one_spelling() {
     for text in ["service:trm", "travel-rule", "ownership", "lists"] {
-        assert_eq!(text.parse::<Check>().unwrap().to_string(), text);
+        assert_eq!(text.parse::<ScreeningCheck>().unwrap().to_string(), text);
     }
     for text in ["trm", "service:", "service:TRM", "service:a b", "Ownership", ""] {
-        assert!(text.parse::<Check>().is_err(), "{text}");
+        assert!(text.parse::<ScreeningCheck>().is_err(), "{text}");
     }
 }
 
@@ -80,17 +80,17 @@ fn a_check_has_one_spelling() {
 fn a_check_names_one_to_nine_observers_in_one_spelling() {
     for count in 1..=9 {
         let text = format!("observers:{count}");
-        assert_eq!(text.parse::<Check>(), Ok(Check::Observers(count)));
-        assert_eq!(Check::Observers(count).to_string(), text);
+        assert_eq!(text.parse::<ScreeningCheck>(), Ok(ScreeningCheck::Observers(count)));
+        assert_eq!(ScreeningCheck::Observers(count).to_string(), text);
     }
     for number in ["", "0", "10", "02", "+2", " 2", "two"] {
-        assert!(format!("observers:{number}").parse::<Check>().is_err(), "{number}");
+        assert!(format!("observers:{number}").parse::<ScreeningCheck>().is_err(), "{number}");
     }
 }
 
 /// Otherwise an answer about one could count for the other.
 #[test]
 fn a_transfer_and_a_deposit_with_one_id_share_no_clearance() {
-    let deposit = About::Deposit(DepositId(Uuid::from_u128(1)));
+    let deposit = ScreeningSubject::Deposit(DepositId(Uuid::from_u128(1)));
     assert_ne!(about().id(), deposit.id());
 }

@@ -1,6 +1,6 @@
 //! Rules for client accounts: opening one, the assets it may hold, and where its funds may go.
 
-use super::Decided;
+use super::DecisionResult;
 use crate::{
     AccountId, Asset, ClientId, Intent, PersonId, Refusal, ErrorCode, State,
     account::{self, NameRequested},
@@ -16,12 +16,12 @@ pub(super) fn open_account(
     client: ClientId,
     asset: Asset,
     initiator: PersonId,
-) -> Decided {
+) -> DecisionResult {
     state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
     open(state, id, client, asset)
 }
 
-pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> Decided {
+pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> DecisionResult {
     if !asset.is_native() {
         check_admitted(state, asset)?;
         let expected_id = AccountId::of(client, asset);
@@ -59,7 +59,7 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
 }
 
 /// Records that a supervisor asked for a client's name. The log has neither names nor the answer.
-pub(super) fn request_name(state: &State, id: AccountId, requested: NameRequested) -> Decided {
+pub(super) fn request_name(state: &State, id: AccountId, requested: NameRequested) -> DecisionResult {
     state.charter.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
     state.ask_account(id, account::Command::RequestName(requested))
 }

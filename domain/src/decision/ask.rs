@@ -10,7 +10,7 @@ use crate::{
 pub(crate) struct Events(pub(super) Vec<(Stream, Event)>);
 
 /// The events that follow from a command, or the rule that forbids it.
-pub(crate) type Decided = Result<Events, Refusal>;
+pub(crate) type DecisionResult = Result<Events, Refusal>;
 
 impl Events {
     pub(crate) fn one(stream: Stream, event: impl Into<Event>) -> Self {
@@ -36,43 +36,43 @@ impl FromIterator<Self> for Events {
 
 /// Returns the events by which the aggregate of this stream answers a command. It knows nothing of the other events of
 /// the same decision.
-pub(crate) fn ask<A: Aggregate>(stream: Stream, aggregate: &A, command: A::Command) -> Decided {
+pub(crate) fn ask<A: Aggregate>(stream: Stream, aggregate: &A, command: A::Command) -> DecisionResult {
     let events = aggregate.decide(command)?;
     Ok(Events(events.into_iter().map(|event| (stream, event.into())).collect()))
 }
 
 impl State {
-    pub(crate) fn ask_charter(&self, command: charter::Command) -> Decided {
+    pub(crate) fn ask_charter(&self, command: charter::Command) -> DecisionResult {
         ask(Stream::Charter, &self.charter, command)
     }
 
-    pub(crate) fn ask_account(&self, id: AccountId, command: account::Command) -> Decided {
+    pub(crate) fn ask_account(&self, id: AccountId, command: account::Command) -> DecisionResult {
         let account = self.accounts.get(&id).unwrap_or(&account::Account::UNKNOWN);
         ask(Stream::Account(id), account, command)
     }
 
-    pub(crate) fn ask_wallet(&self, id: WalletId, command: wallet::Command) -> Decided {
+    pub(crate) fn ask_wallet(&self, id: WalletId, command: wallet::Command) -> DecisionResult {
         ask(Stream::Wallet(id), self.wallets.get(&id).unwrap_or(&wallet::Wallet::UNKNOWN), command)
     }
 
-    pub(crate) fn ask_signer(&self, id: SignerId, command: signer::Command) -> Decided {
+    pub(crate) fn ask_signer(&self, id: SignerId, command: signer::Command) -> DecisionResult {
         let unknown = signer::Signer::default();
         ask(Stream::Signer(id), self.signers.get(&id).unwrap_or(&unknown), command)
     }
 
-    pub(crate) fn ask_key(&self, id: KeyId, command: key::Command) -> Decided {
+    pub(crate) fn ask_key(&self, id: KeyId, command: key::Command) -> DecisionResult {
         ask(Stream::Key(id), self.key(id), command)
     }
 
-    pub(crate) fn ask_proposal(&self, id: ProposalId, command: proposal::Command) -> Decided {
+    pub(crate) fn ask_proposal(&self, id: ProposalId, command: proposal::Command) -> DecisionResult {
         ask(Stream::Proposal(id), self.proposal(id), command)
     }
 
-    pub(crate) fn ask_deposit(&self, id: DepositId, command: deposit::Command) -> Decided {
+    pub(crate) fn ask_deposit(&self, id: DepositId, command: deposit::Command) -> DecisionResult {
         ask(Stream::Deposit(id), self.deposit(id), command)
     }
 
-    pub(crate) fn ask_transfer(&self, id: TransferId, command: transfer::Command) -> Decided {
+    pub(crate) fn ask_transfer(&self, id: TransferId, command: transfer::Command) -> DecisionResult {
         ask(Stream::Transfer(id), self.transfer(id), command)
     }
 }

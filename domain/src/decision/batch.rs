@@ -4,12 +4,12 @@
 //! each other. The members never change. They get out only together, if every signer has promised never to sign the
 //! batch's payment.
 
-use super::{Decided, Events, ask, freeze, holds, payment, signers};
+use super::{DecisionResult, Events, ask, freeze, holds, payment, signers};
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, Event, Intent, Refusal, ErrorCode, State, Stream,
     Timestamp, TransferId, cancellation,
-    charter::Link,
-    key::Custody,
+    charter::SignerConnectivity,
+    key::KeyScheme,
     order,
     transfer::{
         self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout,
@@ -38,11 +38,11 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
     let is_offline =
-        |id| charter.signers.get(id).is_some_and(|signer| signer.link == Link::Offline);
+        |id| charter.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline);
     let reason = if !holding.network.funds().has_utxos() {
         "its network has no UTXOs"
     } else if holding.tier == Tier::Cold
-        || key.plan.protocol.custody() == Custody::Cosigners
+        || key.plan.protocol.scheme() == KeyScheme::Cosigners
         || key.holders.values().any(is_offline)
     {
         "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
@@ -126,7 +126,7 @@ pub(super) fn authorise(
     attempt: AttemptAuthorised,
     outpoints: Vec<OutPoint>,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let intent = &formed.intent;
     let id = intent.transfer;
     let request = TransferRequest::from(formed);
@@ -143,7 +143,7 @@ pub(super) fn authorise(
         cancellation::check_coins(state, member, &outpoints)?;
         Ok(event_of(member.intent.transfer, Batched { batch: id }))
     };
-    let joined = members.iter().map(join).collect::<Decided>()?;
+    let joined = members.iter().map(join).collect::<DecisionResult>()?;
     // Every attempt of the batch spends the same UTXOs, so at most one takes effect.
     let reserve = wallet::Command::ReserveCoins(UtxosReserved { transfer: id, outpoints });
     let reserved = state.ask_wallet(intent.wallet, reserve)?;
@@ -167,7 +167,7 @@ fn members_of<'a>(
 
 /// Adds to the events of any command what follows from them for batches and their members. Refuses a command that would
 /// change a member without its batch.
-pub(super) fn with_members(state: &State, events: Events) -> Decided {
+pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
     let mut following = Events::default();
     for (stream, event) in &events.0 {
         let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { continue };
@@ -196,7 +196,7 @@ fn raise_fee_cap(
     batch: TransferId,
     member: TransferId,
     raised: &FeeCapRaised,
-) -> Decided {
+) -> DecisionResult {
     let request = state.request(batch)?;
     let more = raised.fee_cap.saturating_sub(state.request(member)?.intent.fee_cap);
     let fee_cap = sum([request.intent.fee_cap, more].into_iter())?;
@@ -204,7 +204,7 @@ fn raise_fee_cap(
 }
 
 /// Returns what an event of a batch means for its members.
-fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> Decided {
+fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
     let members = members_of(state, batch.request.payouts())?;
     // No signature exists or ever will, so the members are approved transfers again. But those that a quorum has
     // abandoned fail with their batch, or else a server could still have them paid.
@@ -220,7 +220,7 @@ fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> Decided {
 
 /// Returns each member's own form of an event of its batch.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no fee")]
-fn copy_to_members(state: &State, members: &[&TransferRequest], event: &TransferEvent) -> Decided {
+fn copy_to_members(state: &State, members: &[&TransferRequest], event: &TransferEvent) -> DecisionResult {
     use TransferEvent as E;
     let fee = match event {
         E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
@@ -242,7 +242,7 @@ fn copy_to_member(
     member: &TransferRequest,
     event: &TransferEvent,
     fee: Amount,
-) -> Decided {
+) -> DecisionResult {
     use TransferEvent as E;
     let id = member.intent.transfer;
     let paid = member.intent.amount;

@@ -8,7 +8,7 @@ use crate::{
     AddressPath, Amount, Intent, Refusal, ErrorCode, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
-    transfer::{Move, MoveRequested, Transfer, TransferRequest},
+    transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
 };
 
 /// Checks the request of a call. Payments pass.
@@ -83,7 +83,7 @@ pub fn allowance_move(
         fees_from: limits.account,
         fee_cap: limits.cap,
     };
-    let internal = Move {
+    let internal = InternalTransfer {
         from: AddressPath::OWN,
         to: wallet,
         rotation: limits.rotation,

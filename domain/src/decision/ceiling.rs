@@ -3,7 +3,7 @@
 //! wallet has less than `low`, the server asks the colder wallet's quorum to refill it up to
 //! `keep`.
 
-use super::{Decided, moves, proposal::NewProposal, request};
+use super::{DecisionResult, moves, proposal::NewProposal, request};
 use crate::{
     Asset, Intent, Refusal, ErrorCode, State, Timestamp, WalletId,
     policy::{Upkeep, WalletCeiling},
@@ -90,7 +90,7 @@ pub(super) fn refill(
     to: WalletId,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let holding = state.active_wallet(to)?;
     holding.check_not_rotated()?;
     moves::check_receiver(state, holding)?;

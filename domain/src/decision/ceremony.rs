@@ -3,14 +3,14 @@
 //! be used only if all have confirmed the same one.
 
 use super::{
-    Decided, check_programs, check_trusted,
+    DecisionResult, check_programs, check_trusted,
     proposal::{self, NewProposal},
     signers, tiers,
 };
 use crate::{
     Event, KeyId, PersonId, Refusal, ErrorCode, State, Timestamp,
     key::{
-        self, CeremonyPlan, Confirmed, Custody, Halted, Key, KeyEvent, KeyRequest, RoundPublished,
+        self, CeremonyPlan, Confirmed, KeyScheme, Halted, Key, KeyEvent, KeyRequest, RoundPublished,
     },
     proposal::{KeyCeremony, Subject},
     statement,
@@ -22,7 +22,7 @@ pub(super) fn request(
     maker: PersonId,
     expires_at: Timestamp,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let plan = request.plan.clone();
     let new_proposal = NewProposal { id: request.proposal, maker, expires_at };
@@ -44,7 +44,7 @@ pub(super) fn request(
 /// wallets would have the same addresses, so the funds of the cold one could be spent by the rules of a
 /// hot one.
 fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal> {
-    let is_multisig = |other: &CeremonyPlan| other.protocol.custody() == Custody::Cosigners;
+    let is_multisig = |other: &CeremonyPlan| other.protocol.scheme() == KeyScheme::Cosigners;
     let mut others = state.keys.values().filter_map(Key::plan);
     let conflicting =
         others.find(|other| is_multisig(other) && other.key.account() == plan.key.account());
@@ -60,7 +60,7 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
     }
 }
 
-pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished) -> Decided {
+pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished) -> DecisionResult {
     check_trusted(state, [&published.signer])?;
     state.ask_key(id, key::Command::PublishRound(published))
 }
@@ -81,7 +81,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     Ok(())
 }
 
-pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decided {
+pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> DecisionResult {
     check_confirmation(state, id, &confirmed)?;
     check_trusted(state, [&confirmed.signer])?;
     let events = state.ask_key(id, key::Command::Confirm(confirmed))?;
@@ -93,7 +93,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decided
     Ok(events)
 }
 
-pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
+pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let key = state.key(id);
     // Otherwise its proposal could not be answered or cancelled any more.
     if let Key::Requested(_) = key {
@@ -106,7 +106,7 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
 }
 
 /// Lets one officer quarantine a key at once.
-pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> Decided {
+pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
     state.charter.in_force()?.require_role(halted.person, crate::charter::Role::Officer)?;
     state.ask_key(id, key::Command::Halt(halted))
 }

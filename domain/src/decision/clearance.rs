@@ -3,7 +3,7 @@
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
-    Decided, accounts, ask, clients, deposits,
+    DecisionResult, accounts, ask, clients, deposits,
     facts::check_time,
     payment,
     proposal::{self, NewProposal},
@@ -12,7 +12,7 @@ use super::{
 use crate::{
     AccountId, Address, DepositId, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
     TransferId,
-    clearance::{self, About, Answered, Author, Check, NewestAnswer, Party, Verdict},
+    clearance::{self, ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, NewestAnswer, Party, ScreeningVerdict},
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
     policy::{ArrivedDeposit, Label, Quorums},
@@ -28,7 +28,7 @@ pub enum ClearanceStatus {
     /// Every check that the policy demands is clear.
     Clear,
     /// These checks have no answer that counts. Each waits for somebody.
-    Waits(BTreeMap<Check, Party>),
+    Waits(BTreeMap<ScreeningCheck, Party>),
     Refused(Refusal),
 }
 
@@ -40,7 +40,7 @@ impl ClearanceStatus {
         Some(format!("required checks wait for {}", each.collect::<Vec<_>>().join(", ")))
     }
 
-    fn and_waits(self, check: Check, party: Party) -> Self {
+    fn and_waits(self, check: ScreeningCheck, party: Party) -> Self {
         match self {
             Self::Clear => Self::Waits([(check, party)].into()),
             Self::Waits(mut waits) => {
@@ -61,15 +61,15 @@ impl ClearanceStatus {
 }
 
 /// Records an answer of the compliance server.
-pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decided {
+pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> DecisionResult {
     let charter = state.charter.in_force()?;
-    let Author::Server { until, signed } = &answered.author else {
+    let ScreeningAuthor::Server { until, signed } = &answered.author else {
         return ErrorCode::ClearanceInvalid.refuse("compliance officers answer through a proposal");
     };
-    if answered.check == Check::Lists {
+    if answered.check == ScreeningCheck::Lists {
         return ErrorCode::ClearanceInvalid.refuse("the log itself says who is listed");
     }
-    if matches!(answered.check, Check::Observers(_)) {
+    if matches!(answered.check, ScreeningCheck::Observers(_)) {
         return ErrorCode::ClearanceInvalid.refuse("observers sign observations, not answers");
     }
     if *until <= signed.at {
@@ -84,15 +84,15 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decid
 
 /// An address is a client's own only with a recent proof. `chains` verifies its signature.
 fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(), Refusal> {
-    let is_address = matches!(answered.about, About::Address { .. });
-    let needs_proof = is_address && answered.answer == Verdict::Clear;
+    let is_address = matches!(answered.about, ScreeningSubject::Address { .. });
+    let needs_proof = is_address && answered.answer == ScreeningVerdict::Clear;
     let refuse = |reason: String| ErrorCode::ClearanceInvalid.refuse(reason);
     let proof = match &answered.proof {
-        Some(proof) if needs_proof && answered.check == Check::Ownership => proof,
+        Some(proof) if needs_proof && answered.check == ScreeningCheck::Ownership => proof,
         Some(_) => {
             return refuse("only the check `ownership` of an address has a proof".to_owned());
         }
-        None if needs_proof && answered.check == Check::Ownership => {
+        None if needs_proof && answered.check == ScreeningCheck::Ownership => {
             return refuse("the client must prove that the address is their own".to_owned());
         }
         None => return Ok(()),
@@ -108,7 +108,7 @@ fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(),
 
 /// Records what the compliance server read of a list. The destinations on it can't be paid from then
 /// on.
-pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decided {
+pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> DecisionResult {
     let charter = state.charter.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
     charter.check_compliance(&read.signed, &statement::list_read(charter.log, &read))?;
@@ -116,7 +116,7 @@ pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decide
 }
 
 /// Records what the compliance server did with personal data.
-pub(super) fn record_subject(state: &State, command: subjects::Command, now: Timestamp) -> Decided {
+pub(super) fn record_subject(state: &State, command: subjects::Command, now: Timestamp) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
@@ -124,18 +124,18 @@ pub(super) fn record_subject(state: &State, command: subjects::Command, now: Tim
     ask(Stream::Subjects, &state.subjects, command)
 }
 
-fn record(state: &State, answered: Answered) -> Decided {
+fn record(state: &State, answered: Answered) -> DecisionResult {
     let id = answered.about.id();
     let unanswered = clearance::Clearance::default();
     ask(Stream::Clearance(id), state.clearances.get(&id).unwrap_or(&unanswered), answered)
 }
 
 /// Refuses answers about something that is over.
-fn check_open(state: &State, about: &About) -> Result<(), Refusal> {
+fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     let is_open = match about {
-        About::Transfer(id) => state.request(*id).is_ok_and(|request| request.internal.is_none()),
-        About::Deposit(id) => state.deposit(*id).is_waiting(),
-        About::Address { .. } => true,
+        ScreeningSubject::Transfer(id) => state.request(*id).is_ok_and(|request| request.internal.is_none()),
+        ScreeningSubject::Deposit(id) => state.deposit(*id).is_waiting(),
+        ScreeningSubject::Address { .. } => true,
     };
     if is_open {
         return Ok(());
@@ -148,8 +148,8 @@ fn check_open(state: &State, about: &About) -> Result<(), Refusal> {
 /// compromised.
 pub fn newest_answer<'a>(
     state: &'a State,
-    about: &About,
-    check: &Check,
+    about: &ScreeningSubject,
+    check: &ScreeningCheck,
 ) -> Option<&'a NewestAnswer> {
     let newest = state.clearances.get(&about.id())?.newest(check)?;
     let charter = state.charter.in_force().ok()?;
@@ -160,15 +160,15 @@ pub fn newest_answer<'a>(
 /// Returns what the newest answers say at `now`. For each check, the first of `asked_about` with an answer counts.
 fn status_of(
     state: &State,
-    asked_about: &[About],
-    checks: &BTreeMap<Check, u64>,
+    asked_about: &[ScreeningSubject],
+    checks: &BTreeMap<ScreeningCheck, u64>,
     now: Timestamp,
 ) -> ClearanceStatus {
     let mut waits = BTreeMap::new();
     for (check, max_age_s) in checks {
         let party = match asked_about.iter().find_map(|about| newest_answer(state, about, check)) {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
-            Some(newest) if newest.answer == Verdict::Refuse => {
+            Some(newest) if newest.answer == ScreeningVerdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");
                 return ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason));
             }
@@ -206,12 +206,12 @@ fn transfer_status(
     let network = intent.network();
     let address = intent.destination.clone();
     let asked_about =
-        [About::Transfer(intent.transfer), About::Address { network, address, client }];
+        [ScreeningSubject::Transfer(intent.transfer), ScreeningSubject::Address { network, address, client }];
     let status = status_of(state, &asked_about, &checks, now);
     Ok(if are_lists_current(state, now)? {
         status
     } else {
-        status.and_waits(Check::Lists, Party::Service)
+        status.and_waits(ScreeningCheck::Lists, Party::Service)
     })
 }
 
@@ -260,27 +260,27 @@ fn deposit_status(
         let reason = "it was withheld before a reorganisation: propose to withhold it again";
         return Ok(ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason)));
     }
-    let about = About::Deposit(id);
-    let is_allowed = newest_answer(state, &about, &Check::Lists).is_some();
+    let about = ScreeningSubject::Deposit(id);
+    let is_allowed = newest_answer(state, &about, &ScreeningCheck::Lists).is_some();
     let needs_people = !is_allowed && is_suspicious(state, seen)?;
     if needs_people && is_from_listed(state, seen)? == Some(true) {
         // Anybody can send dust from a listed address, so nobody else is asked about it.
-        return Ok(ClearanceStatus::Waits([(Check::Lists, Party::People)].into()));
+        return Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into()));
     }
     let checks = deposit_checks(state, seen)?;
     // An answer is about this very deposit, so its age doesn't matter. At the epoch none is old.
     let status = status_of(state, std::slice::from_ref(&about), &checks, Timestamp::EPOCH);
     Ok(if needs_people {
-        status.and_waits(Check::Lists, Party::People)
+        status.and_waits(ScreeningCheck::Lists, Party::People)
     } else if are_lists_current(state, now)? {
         status
     } else {
-        status.and_waits(Check::Lists, Party::Service)
+        status.and_waits(ScreeningCheck::Lists, Party::Service)
     })
 }
 
 /// The checks that the policy demands of a deposit.
-fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<Check, u64>, Refusal> {
+fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
     Ok(state.policy()?.checks_of(&arrived_deposit(state, seen)?))
 }
 
@@ -300,17 +300,17 @@ pub(super) fn arrived_deposit<'a>(
 }
 
 /// The checks that the policy demands of a transfer or a deposit, with the highest age of their answers in seconds.
-pub fn checks_of(state: &State, about: &About) -> Result<BTreeMap<Check, u64>, Refusal> {
+pub fn checks_of(state: &State, about: &ScreeningSubject) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
     match about {
-        About::Transfer(id) => {
+        ScreeningSubject::Transfer(id) => {
             let request = state.request(*id)?;
             Ok(request::judge_again(state, &request.intent, request)?.checks)
         }
-        About::Deposit(id) => {
+        ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen();
             seen.map_or_else(|| Ok(BTreeMap::new()), |seen| deposit_checks(state, seen))
         }
-        About::Address { .. } => Ok(BTreeMap::new()),
+        ScreeningSubject::Address { .. } => Ok(BTreeMap::new()),
     }
 }
 
@@ -347,22 +347,22 @@ pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refus
 /// isn't credited.
 pub fn clearance_status(
     state: &State,
-    about: &About,
+    about: &ScreeningSubject,
     now: Timestamp,
 ) -> Result<ClearanceStatus, Refusal> {
     check_open(state, about)?;
     match about {
-        About::Transfer(id) => transfer_status(state, state.request(*id)?, now),
-        About::Deposit(id) => {
+        ScreeningSubject::Transfer(id) => transfer_status(state, state.request(*id)?, now),
+        ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen();
             seen.map_or(Ok(ClearanceStatus::Clear), |seen| deposit_status(state, *id, seen, now))
         }
-        About::Address { .. } => Ok(ClearanceStatus::Clear),
+        ScreeningSubject::Address { .. } => Ok(ClearanceStatus::Clear),
     }
 }
 
 /// Asks people to approve a transfer whose checks are all clear.
-pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> Decided {
+pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let (Transfer::Checking(_), Some(at), Some(maker), Some(proposal), Some(expires_at)) =
@@ -397,7 +397,7 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
 }
 
 /// Ends a transfer that can never be paid, and frees what it has reserved.
-pub(super) fn refuse(state: &State, id: TransferId) -> Decided {
+pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { rule, reason }) = objection(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
@@ -406,7 +406,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> Decided {
 }
 
 /// Ends a transfer that wasn't cleared in time.
-pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Decided {
+pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let (Transfer::Checking(_), Some(until)) = (transfer, request.cleared_until) else {
@@ -420,7 +420,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Decided {
 
 /// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
 /// because its fee cap is too low. While people are asked, its maker cancels the proposal instead.
-pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Decided {
+pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
         return transfer.not_now();
@@ -429,19 +429,19 @@ pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Decided
 }
 
 /// Checks that compliance officers can be asked to clear this.
-pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Result<(), Refusal> {
+pub(crate) fn check_proposed(state: &State, about: &ScreeningSubject, check: &ScreeningCheck) -> Result<(), Refusal> {
     check_open(state, about)?;
     let reason = match (about, check) {
-        (About::Address { .. }, _) => "officers clear one transfer or deposit, not an address",
-        (_, Check::Observers(_)) => "to stand in for observers, propose `confirm-on-chain`",
-        (About::Transfer(_), Check::Lists) => "nobody can clear a listed destination",
+        (ScreeningSubject::Address { .. }, _) => "officers clear one transfer or deposit, not an address",
+        (_, ScreeningCheck::Observers(_)) => "to stand in for observers, propose `confirm-on-chain`",
+        (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => "nobody can clear a listed destination",
         // Otherwise the answer would also count for senders that are listed later.
-        (About::Deposit(id), Check::Lists)
+        (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !is_suspicious(state, deposits::seen(state, *id)?)? =>
         {
             "no list names its senders"
         }
-        (About::Transfer(_) | About::Deposit(_), _) => return Ok(()),
+        (ScreeningSubject::Transfer(_) | ScreeningSubject::Deposit(_), _) => return Ok(()),
     };
     ErrorCode::ClearanceInvalid.refuse(reason)
 }
@@ -450,10 +450,10 @@ pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Res
 /// deposit from a listed sender needs a licence or an order, so those decide who lift freezes.
 pub(crate) fn quorums(
     state: &State,
-    about: &About,
+    about: &ScreeningSubject,
     mut quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
-    if let About::Deposit(id) = about {
+    if let ScreeningSubject::Deposit(id) = about {
         // Once a deposit is settled, the log's readers have forgotten its senders. Then they count
         // as listed.
         let seen = state.deposit(*id).seen();
@@ -463,7 +463,7 @@ pub(crate) fn quorums(
             return Ok(charter.quorums(&charter.governance.release));
         }
     }
-    if let About::Transfer(id) = about
+    if let ScreeningSubject::Transfer(id) = about
         && let Some(maker) = state.transfer(*id).request().and_then(|request| request.maker)
     {
         for part in &mut quorums.0 {
@@ -479,7 +479,7 @@ pub(crate) fn check_same_quorums(
     id: DepositId,
     opened_quorums: &Quorums,
 ) -> Result<(), Refusal> {
-    if quorums(state, &About::Deposit(id), opened_quorums.clone())? == *opened_quorums {
+    if quorums(state, &ScreeningSubject::Deposit(id), opened_quorums.clone())? == *opened_quorums {
         return Ok(());
     }
     let reason = "others must decide about this deposit since its sender was listed: ask them";
@@ -487,11 +487,11 @@ pub(crate) fn check_same_quorums(
 }
 
 /// Records that compliance officers have cleared something.
-pub(crate) fn approve(state: &State, proposal: ProposalId, cleared: &ProposedClearance) -> Decided {
+pub(crate) fn approve(state: &State, proposal: ProposalId, cleared: &ProposedClearance) -> DecisionResult {
     let ProposedClearance { about, check, record } = cleared.clone();
     check_open(state, &about)?;
-    let answer = Verdict::Clear;
-    let author = Author::Officers { proposal };
+    let answer = ScreeningVerdict::Clear;
+    let author = ScreeningAuthor::Officers { proposal };
     let answered = Answered { about, check, answer, record: Some(record), proof: None, author };
     self::record(state, answered)
 }

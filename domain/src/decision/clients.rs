@@ -2,11 +2,11 @@
 //! quorum for compliance can give any status. One officer can only make it stricter, and the
 //! compliance server can only give new clients the lowest class.
 
-use super::{Decided, ask, facts::check_time};
+use super::{DecisionResult, ask, facts::check_time};
 use crate::{
     ClientId, Refusal, ErrorCode, State, Stream, Timestamp,
     charter::Role,
-    clients::{Author, ClientStatus, ClientStatusSet},
+    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
     policy::{ClientRules, Label, Policy},
     statement,
 };
@@ -38,12 +38,12 @@ pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Re
 }
 
 /// Sets a status that needs no quorum.
-pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) -> Decided {
+pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) -> DecisionResult {
     check_class(state, &status_set.status)?;
     let charter = state.charter.in_force()?;
     match &status_set.author {
-        Author::Officers { .. } => return refuse("several officers decide through a proposal"),
-        Author::Officer(officer) => {
+        ClientStatusAuthor::Officers { .. } => return refuse("several officers decide through a proposal"),
+        ClientStatusAuthor::Officer(officer) => {
             charter.may(*officer, &[Role::Compliance])?;
             if !is_stricter(state, &status_set) {
                 return refuse(
@@ -52,7 +52,7 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
                 );
             }
         }
-        Author::Server(signed) => {
+        ClientStatusAuthor::Server(signed) => {
             check_time(signed.at, now, ErrorCode::ClientStatus)?;
             charter
                 .check_compliance(signed, &statement::client_status(charter.log, &status_set))?;

@@ -3,20 +3,20 @@
 //! observers have attested to it. A reorg can revert it.
 
 use super::{
-    Decided, Events,
+    DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
     ask, clearance, moves, observers, own_node,
     wallets::{balance_of, path_of},
 };
 use crate::{
     DepositId, Network, Refusal, ErrorCode, State, Stream, account,
-    deposit::{self, Deposit, DepositSeen, Origin},
-    wallet::{self, Coin, FundsReceived, FundsReversed, ActiveWallet, OutPoint},
+    deposit::{self, Deposit, DepositSeen, DepositOrigin},
+    wallet::{self, Utxo, FundsReceived, FundsReversed, ActiveWallet, OutPoint},
 };
 
 /// Records a deposit that the server saw on its chain.
-pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
-    if seen.origin == Origin::Difference {
+pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
+    if seen.origin == DepositOrigin::Difference {
         return ErrorCode::DepositState.refuse("only a quorum can credit a difference as a deposit");
     }
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
@@ -65,7 +65,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 
 /// Records a deposit, and opens the client's account in its token if there is none. Only the server saw the
 /// deposit, so everything that the log knows about its address, account and asset is compared first.
-fn record(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
+fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     let holding = state.active_wallet(seen.wallet)?;
     if id != DepositId::of(holding.network, &seen.place) {
         let reason = "a deposit's id must be derived from its network and place";
@@ -116,7 +116,7 @@ pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal
 }
 
 /// Credits a deposit. Until compliance and observers clear it, this only records that there are enough confirmations.
-pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decided {
+pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> DecisionResult {
     let seen = seen(state, id)?;
     let is_cleared = clearance::clears_deposit(state, id)?
         && observers::check_deposit_observed(state, id).is_ok();
@@ -128,7 +128,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decide
 
 /// Records and credits a deposit that a quorum agreed to. It was final when reconciliation found
 /// it.
-pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> Decided {
+pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> DecisionResult {
     let network = state.active_wallet(seen.wallet)?.network;
     let id = DepositId::of(network, &seen.place);
     if state.deposits.contains_key(&id) {
@@ -150,7 +150,7 @@ fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusa
 }
 
 /// Credits the client and the wallet with a final deposit.
-fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> Decided {
+fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { account, wallet, amount, .. } = *seen;
     let funds = received(state, id, seen)?;
     let credit = account::Command::Credit { account, deposit: id, wallet, amount };
@@ -158,7 +158,7 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> Decided {
 }
 
 /// Returns what a wallet gets with a final deposit.
-pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Decided {
+pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { wallet, asset, amount, .. } = *seen;
     let holding = state.active_wallet(wallet)?;
     // A token's contract can report deposits that it lets nobody spend.
@@ -215,9 +215,9 @@ pub(crate) fn uncredited_tokens<'a>(
 }
 
 /// The UTXO of a deposit of native coins, with the tokens that were seen in the same output.
-fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Coin, Refusal> {
+fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
     let tokens = tokens_beside(state, seen)?.into_iter();
-    Ok(Coin {
+    Ok(Utxo {
         outpoint: outpoint(seen)?,
         amount: seen.amount,
         tokens: tokens.map(|(_, token)| (token.asset, token.amount)).collect(),
@@ -226,7 +226,7 @@ fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Coi
 }
 
 /// Takes back a deposit that isn't on its chain any more, even if the account can't cover it.
-pub(super) fn reorganise(state: &State, id: DepositId) -> Decided {
+pub(super) fn reorganise(state: &State, id: DepositId) -> DecisionResult {
     let seen = seen(state, id)?;
     let events = state.ask_deposit(id, deposit::Command::Reorganise)?;
     if !matches!(state.deposit(id), Deposit::Credited(_)) {

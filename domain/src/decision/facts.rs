@@ -1,7 +1,7 @@
 //! Prices, which the policy's price source signs. The check of their dates also serves for what the
 //! compliance server signs.
 
-use super::{Decided, ask};
+use super::{DecisionResult, ask};
 use crate::{
     Refusal, ErrorCode, State, Stream, Timestamp,
     price::{Quote, Quoted},
@@ -20,7 +20,7 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: ErrorCode) -> Resu
     Ok(())
 }
 
-pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> Decided {
+pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let Some(source) = &charter.policy.prices else {
         return ErrorCode::PriceInvalid.refuse("the policy names no source of prices");

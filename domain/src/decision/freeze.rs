@@ -1,6 +1,6 @@
 //! Freezes. One officer can set one, but only a quorum can lift it.
 
-use super::{Decided, ask};
+use super::{DecisionResult, ask};
 use crate::{
     ClientId, Intent, Refusal, ErrorCode, State, Stream,
     charter::Role,
@@ -9,7 +9,7 @@ use crate::{
 };
 use uuid::Uuid;
 
-pub(super) fn set(state: &State, set: freeze::Set) -> Decided {
+pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
     state.charter.in_force()?.require_role(set.person, Role::Officer)?;
     check_scope(state, &set.scope)?;
     ask(Stream::Freezes, &state.freezes, freeze::Command::Set(set))

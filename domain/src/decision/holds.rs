@@ -1,9 +1,9 @@
 //! Holds: what accounts reserve for a transfer. A token and the fee for its payment are two holds, in
 //! two accounts.
 
-use super::Decided;
+use super::DecisionResult;
 use crate::{
-    AccountId, Amount, Intent, State, Sums,
+    AccountId, Amount, Intent, State, AssetAmounts,
     account::{self, Charge},
     transfer::{ConfirmedPayment, TransferRequest},
 };
@@ -15,7 +15,7 @@ fn holders(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
 }
 
 /// Reserves each sum in the account that pays it.
-pub(super) fn place(state: &State, intent: &Intent, sums: &Sums) -> Decided {
+pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let place = |(&asset, &amount)| {
         let hold = account::Command::PlaceHold { transfer: intent.transfer, asset, amount };
         state.ask_account(intent.payer(asset), hold)
@@ -24,14 +24,14 @@ pub(super) fn place(state: &State, intent: &Intent, sums: &Sums) -> Decided {
 }
 
 /// Releases all holds, because the transfer came to nothing.
-pub(crate) fn void(state: &State, intent: &Intent) -> Decided {
+pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
     let void = |id| state.ask_account(id, account::Command::VoidHold { transfer: intent.transfer });
     holders(state, intent).into_iter().map(void).collect()
 }
 
 /// Raises the hold for the network's fee. `sums` is everything that the transfer reserves from
 /// now on.
-pub(crate) fn raise(state: &State, intent: &Intent, sums: &Sums) -> Decided {
+pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let amount = sums.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
     state.ask_account(intent.fees_from, raise)
@@ -60,7 +60,7 @@ fn split(
 }
 
 /// Posts what a final transaction took.
-pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: Amount) -> Decided {
+pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: Amount) -> DecisionResult {
     let post = |id| {
         let hold =
             state.active_account(id)?.holds.get(&request.intent.transfer).copied().unwrap_or_default();
@@ -70,7 +70,7 @@ pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: 
 }
 
 /// Reserves again what a payment took, because a reorganisation undid it.
-pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> Decided {
+pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let restore = |id| {
         let hold = payment.holds.get(&id).copied().unwrap_or_default();

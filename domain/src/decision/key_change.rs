@@ -3,7 +3,7 @@
 //! old shares stay in use until every new holder has confirmed its own.
 
 use super::{
-    Decided,
+    DecisionResult,
     proposal::{self, NewProposal},
     signers, tiers,
 };
@@ -109,7 +109,7 @@ pub(super) fn request(
     new_proposal: NewProposal,
     change: KeyChange,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let NewProposal { id, maker, .. } = new_proposal;
     let key_id = change.key;
     check_change(state, &change)?;
@@ -120,7 +120,7 @@ pub(super) fn request(
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
 
-pub(super) fn retry(state: &State, id: KeyId, helpers: Vec<SignerId>, reason: String) -> Decided {
+pub(super) fn retry(state: &State, id: KeyId, helpers: Vec<SignerId>, reason: String) -> DecisionResult {
     let active = state.key(id).existing()?;
     if let Some(change) = &active.change {
         check_change(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;
@@ -140,7 +140,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> R
     ErrorCode::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
 }
 
-pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> Decided {
+pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> DecisionResult {
     let active = state.key(id).existing()?;
     check_confirmation(state, id, &confirmed)?;
     signers::check_trusted(state, [&confirmed.signer])?;
@@ -153,7 +153,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
     Ok(events)
 }
 
-pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
+pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let active = state.key(id).existing()?;
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
         // Otherwise its proposal could not be answered or cancelled any more.

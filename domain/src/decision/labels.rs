@@ -1,53 +1,53 @@
 //! Labels of wallets, signers, clients and accounts. Approvers rely on those of wallets and
 //! signers. So only a quorum can change them once they are given, and no two in use have the same.
 
-use super::{Decided, ask};
+use super::{DecisionResult, ask};
 use crate::{
     PersonId, Refusal, ErrorCode, State, Stream,
     charter::Role,
-    labels::{LabelChanged, Labelled},
+    labels::{LabelChanged, LabelTarget},
     policy::Label,
 };
 
 /// Gives a label that needs no quorum, and so names no proposal.
 pub(super) fn change(
     state: &State,
-    labelled: Labelled,
+    labelled: LabelTarget,
     label: Label,
     initiator: PersonId,
-) -> Decided {
+) -> DecisionResult {
     state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
     record(state, LabelChanged { labelled, label, proposal: None })
 }
 
 /// Gives a label, as its proposal or an initiator asks.
-pub(crate) fn record(state: &State, changed: LabelChanged) -> Decided {
+pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
     match changed.labelled {
-        Labelled::Wallet(id) => {
+        LabelTarget::Wallet(id) => {
             state.active_wallet(id)?;
         }
-        Labelled::Account(id) => {
+        LabelTarget::Account(id) => {
             state.active_account(id)?;
         }
-        Labelled::Signer(id) => {
+        LabelTarget::Signer(id) => {
             if !is_in_use(state, changed.labelled) {
                 return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {id}"));
             }
         }
         // A client can have a label before it has an account.
-        Labelled::Client(_) => {}
+        LabelTarget::Client(_) => {}
     }
     decide(state, changed)
 }
 
-pub(super) fn decide(state: &State, changed: LabelChanged) -> Decided {
+pub(super) fn decide(state: &State, changed: LabelChanged) -> DecisionResult {
     check(state, changed.labelled, &changed.label)?;
     ask(Stream::Labels, &state.labels, changed)
 }
 
 /// Refuses the label of another wallet or signer that is in use, because approvers could take one for the other.
-pub fn check(state: &State, labelled: Labelled, label: &Label) -> Result<(), Refusal> {
-    let is_other = |(other, other_label): &(Labelled, &Label)| {
+pub fn check(state: &State, labelled: LabelTarget, label: &Label) -> Result<(), Refusal> {
+    let is_other = |(other, other_label): &(LabelTarget, &Label)| {
         *other_label == label
             && *other != labelled
             && other.kind() == labelled.kind()
@@ -64,12 +64,12 @@ pub fn check(state: &State, labelled: Labelled, label: &Label) -> Result<(), Ref
     Ok(())
 }
 
-fn is_in_use(state: &State, labelled: Labelled) -> bool {
+fn is_in_use(state: &State, labelled: LabelTarget) -> bool {
     match labelled {
-        Labelled::Wallet(id) => state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none()),
-        Labelled::Signer(id) => {
+        LabelTarget::Wallet(id) => state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none()),
+        LabelTarget::Signer(id) => {
             state.charter.in_force().is_ok_and(|charter| charter.signers.contains_key(&id))
         }
-        Labelled::Client(_) | Labelled::Account(_) => true,
+        LabelTarget::Client(_) | LabelTarget::Account(_) => true,
     }
 }

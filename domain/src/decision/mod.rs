@@ -38,7 +38,7 @@ mod together;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
-pub(crate) use ask::{Decided, Events, ask};
+pub(crate) use ask::{DecisionResult, Events, ask};
 pub use batch::{check_batchable, form_batch};
 pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
@@ -117,7 +117,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
 }
 
 #[expect(clippy::too_many_lines, reason = "one arm for each command, and nothing else")]
-fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
+fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult {
     use Command as C;
     match command {
         C::Found(founded) => found_log(state, founded),
@@ -272,9 +272,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
 }
 
 /// Enrols every signer that the charter names.
-fn found_log(state: &State, founded: charter::Founded) -> Decided {
+fn found_log(state: &State, founded: charter::Founded) -> DecisionResult {
     let signers = founded.charter.signers.clone();
     let charter_events = state.ask_charter(charter::Command::Found(founded))?;
     let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
-    Ok(charter_events.and(enrolled.collect::<Decided>()?))
+    Ok(charter_events.and(enrolled.collect::<DecisionResult>()?))
 }

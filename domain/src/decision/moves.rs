@@ -2,18 +2,18 @@
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
-use super::{Decided, Events, calls, ceiling, freeze, holds, own_node, wallets};
+use super::{DecisionResult, Events, calls, ceiling, freeze, holds, own_node, wallets};
 use crate::{
-    AccountId, AddressPath, Amount, Asset, Branch, Budget, DepositId, Intent, Network, ProposalId,
-    Refusal, ErrorCode, State, Sums, Timestamp, WalletId,
+    AccountId, AddressPath, Amount, Asset, Branch, FeeBudget, DepositId, Intent, Network, ProposalId,
+    Refusal, ErrorCode, State, AssetAmounts, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_move_cost,
     policy::Upkeep,
-    transfer::{self, ConfirmedPayment, Move, MoveRequested, TransferRequest},
+    transfer::{self, ConfirmedPayment, InternalTransfer, MoveRequested, TransferRequest},
     wallet::{
-        self, AssetBalance, Coin, DerivedAddress, Funds, FundsReceived, FundsReversed, ActiveWallet,
-        OutPoint, Rotation, Spent, Swept, tokens_in,
+        self, AssetBalance, Utxo, DerivedAddress, Funds, FundsReceived, FundsReversed, ActiveWallet,
+        OutPoint, Rotation, SpentFunds, Swept, tokens_in,
     },
 };
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ pub struct MoveLimits {
     /// For all moves of a rotation, or of a day.
     pub total: Amount,
     /// What moves were authorised to cost so far.
-    pub budget: Budget,
+    pub budget: FeeBudget,
 }
 
 impl MoveLimits {
@@ -69,7 +69,7 @@ pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal
 }
 
 /// Requests a move, which counts towards the budget of the day of `now`.
-pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> Decided {
+pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> DecisionResult {
     let MoveRequested { intent, internal } = requested;
     let holding = state.active_wallet(intent.wallet)?;
     let limits = MoveLimits::of(state, intent.wallet, now)?;
@@ -177,7 +177,7 @@ fn gas_for(
     requested: &MoveRequested,
     collecting_wallet: WalletId,
 ) -> Result<Option<AddressPath>, Refusal> {
-    let MoveRequested { intent, internal: Move { from, to, .. } } = requested;
+    let MoveRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
     let nowhere = || refuse(format!("a move can't go to {}", intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return nowhere() };
@@ -242,7 +242,7 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
 
 /// Checks that the move spends funds that are free.
 fn check_spent(holding: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal: Move { from, utxos: outpoints, .. } } = requested;
+    let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } = requested;
     match &holding.funds {
         Funds::Coins(coins) => {
             let distinct: BTreeSet<_> = outpoints.iter().collect();
@@ -300,7 +300,7 @@ pub(super) fn check_coins(
     request: &TransferRequest,
     outpoints: &[OutPoint],
 ) -> Result<(), Refusal> {
-    let Some(Move { utxos: coins, .. }) =
+    let Some(InternalTransfer { utxos: coins, .. }) =
         request.internal.as_ref().filter(|_| request.is_automatic())
     else {
         return Ok(());
@@ -317,7 +317,7 @@ pub(super) fn check_coins(
 }
 
 /// Returns the move if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
-fn arriving_move(request: &TransferRequest) -> Option<&Move> {
+fn arriving_move(request: &TransferRequest) -> Option<&InternalTransfer> {
     request.internal.as_ref().filter(|internal| !request.joins_coins() && internal.allows.is_none())
 }
 
@@ -327,8 +327,8 @@ pub(super) fn arrive(
     request: &TransferRequest,
     paid: Amount,
     outpoint: OutPoint,
-) -> Decided {
-    let Some(Move { to, .. }) = arriving_move(request) else {
+) -> DecisionResult {
+    let Some(InternalTransfer { to, .. }) = arriving_move(request) else {
         return Ok(Events::default());
     };
     let from = request.intent.wallet;
@@ -336,13 +336,13 @@ pub(super) fn arrive(
     let tokens = if request.is_automatic() {
         state.active_wallet(from)?.funds.reserved_tokens(request.intent.transfer)
     } else {
-        Sums::new()
+        AssetAmounts::new()
     };
     let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
     let holding = state.active_wallet(*to)?;
     let path = wallets::balance_of(holding, &request.intent.destination)?;
     let funds = if holding.network.funds().has_utxos() {
-        wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
+        wallet::Command::AddCoin(Utxo { outpoint, amount: paid, tokens, path })
     } else {
         let deposit = DepositId::of(holding.network, outpoint.txid.as_str());
         let asset = request.intent.asset;
@@ -352,7 +352,7 @@ pub(super) fn arrive(
 }
 
 /// Returns the amount that has moved, and the tokens in the same UTXOs.
-fn with_tokens(request: &TransferRequest, paid: Amount, tokens: &Sums) -> Vec<(Asset, Amount)> {
+fn with_tokens(request: &TransferRequest, paid: Amount, tokens: &AssetAmounts) -> Vec<(Asset, Amount)> {
     let tokens = tokens.iter().map(|(asset, sum)| (*asset, *sum));
     std::iter::once((request.intent.asset, paid)).chain(tokens).collect()
 }
@@ -364,7 +364,7 @@ fn record_sweep(
     debit: WalletId,
     credit: WalletId,
     moved: &[(Asset, Amount)],
-) -> Decided {
+) -> DecisionResult {
     if debit == credit {
         return Ok(Events::default());
     }
@@ -382,16 +382,16 @@ fn record_sweep(
 }
 
 /// Takes a move back, because a reorganisation undid it.
-pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
+pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
     let outpoint = payment.confirmed.outpoint();
-    let Some(Move { to, .. }) = arriving_move(request) else {
+    let Some(InternalTransfer { to, .. }) = arriving_move(request) else {
         return Ok(Events::default());
     };
     let tokens = match &payment.spent {
-        Some(Spent::Utxos(coins)) if request.is_automatic() => tokens_in(coins.iter()),
-        Some(Spent::Utxos(_) | Spent::Nonce(_)) | None => Sums::new(),
+        Some(SpentFunds::Utxos(coins)) if request.is_automatic() => tokens_in(coins.iter()),
+        Some(SpentFunds::Utxos(_) | SpentFunds::Nonce(_)) | None => AssetAmounts::new(),
     };
     let moved = with_tokens(request, paid, &tokens);
     let swept = record_sweep(state, request, request.intent.wallet, *to, &moved)?;

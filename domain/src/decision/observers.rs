@@ -2,7 +2,7 @@
 //! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
-use super::{Decided, Events, clearance::arrived_deposit, deposits, facts::check_time};
+use super::{DecisionResult, Events, clearance::arrived_deposit, deposits, facts::check_time};
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, ErrorCode, State, Stream,
     Timestamp, WalletId,
@@ -17,7 +17,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Records what an observer has signed, as far as something waits for it.
-pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> Decided {
+pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> DecisionResult {
     let Observation { facts, signed } = observation;
     let invalid = |reason: String| Refusal::new(ErrorCode::ObservationInvalid, reason);
     let charter = state.charter.in_force()?;

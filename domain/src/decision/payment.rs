@@ -5,19 +5,19 @@
 //! the transactions.
 
 use super::{
-    Decided, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
+    DecisionResult, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
 };
 use crate::{
     Amount, FundsModel, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId,
     cancellation,
     command::Spends,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
     statement,
     transfer::{
         self, Abstention, AttemptAuthorised, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
     },
-    wallet::{self, BalanceReserved, Coin, ActiveWallet, UtxosReserved},
+    wallet::{self, BalanceReserved, Utxo, ActiveWallet, UtxosReserved},
 };
 use std::collections::BTreeSet;
 
@@ -27,16 +27,16 @@ fn check_signers(attempt: &AttemptAuthorised, key: &ActiveKey) -> Result<(), Ref
     let distinct: BTreeSet<_> = attempt.signers.iter().collect();
     let are_holders = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
     let threshold = usize::from(key.plan.threshold);
-    let are_enough = match key.plan.protocol.custody() {
-        Custody::Shares | Custody::Whole => distinct.len() == threshold,
-        Custody::Cosigners => distinct.len().saturating_add(key.cosigners.len()) >= threshold,
+    let are_enough = match key.plan.protocol.scheme() {
+        KeyScheme::Shares | KeyScheme::Whole => distinct.len() == threshold,
+        KeyScheme::Cosigners => distinct.len().saturating_add(key.cosigners.len()) >= threshold,
     };
     if !are_holders || !are_enough || distinct.len() != attempt.signers.len() {
-        let reason = match key.plan.protocol.custody() {
-            Custody::Shares | Custody::Whole => {
+        let reason = match key.plan.protocol.scheme() {
+            KeyScheme::Shares | KeyScheme::Whole => {
                 format!("an attempt must name {threshold} different holders of its key")
             }
-            Custody::Cosigners => format!(
+            KeyScheme::Cosigners => format!(
                 "an attempt must name different holders of its key, and enough for {threshold} \
                  signatures together with its {} outside cosigners",
                 key.cosigners.len()
@@ -91,7 +91,7 @@ pub(super) fn authorise(
     attempt: AttemptAuthorised,
     spends: Spends,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let intent = &request.intent;
@@ -137,13 +137,13 @@ pub(super) fn authorise(
 
 /// Records a cosigner's partial signature, which `chains` has verified. The place is that of the
 /// cosigner's key in the wallet's descriptor, counted from 1.
-pub(super) fn record_partial(state: &State, id: TransferId, partial: PartiallySigned) -> Decided {
+pub(super) fn record_partial(state: &State, id: TransferId, partial: PartiallySigned) -> DecisionResult {
     let transfer = state.transfer(id);
     let Some(attempts) = transfer.attempts() else { return transfer.not_now() };
     let key = state.key(attempts.current.key).existing()?;
-    let cosigner_count = match key.plan.protocol.custody() {
-        Custody::Cosigners => key.holders.len().saturating_add(key.cosigners.len()),
-        Custody::Shares | Custody::Whole => {
+    let cosigner_count = match key.plan.protocol.scheme() {
+        KeyScheme::Cosigners => key.holders.len().saturating_add(key.cosigners.len()),
+        KeyScheme::Shares | KeyScheme::Whole => {
             let reason = "its wallet has a single key, so there are no cosigners";
             return ErrorCode::AttemptState.refuse(reason);
         }
@@ -159,8 +159,8 @@ pub(super) fn confirm(
     state: &State,
     id: TransferId,
     confirmed: Confirmed,
-    change: Vec<Coin>,
-) -> Decided {
+    change: Vec<Utxo>,
+) -> DecisionResult {
     // The worker may repeat this step, for example after a crash.
     if state.transfer(id).is_confirmed() {
         return Ok(Events::default());
@@ -194,13 +194,13 @@ pub(super) fn fulfil(state: &State, proposal: Option<ProposalId>) -> Events {
 }
 
 /// Voids the approvals of a proposal that can't be carried out any more, unless it is closed.
-pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) -> Decided {
+pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) -> DecisionResult {
     let open = proposal.filter(|id| state.proposal(*id).answers().is_some());
     open.into_iter().map(|id| proposal::void(state, id, reason)).collect()
 }
 
 /// Voids all approvals of a transfer that is over.
-pub(crate) fn burn_all(state: &State, transfer: &Transfer, reason: &str) -> Decided {
+pub(crate) fn burn_all(state: &State, transfer: &Transfer, reason: &str) -> DecisionResult {
     let payment = void(state, transfer.request().and_then(|request| request.proposal), reason)?;
     Ok(payment.and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
@@ -211,7 +211,7 @@ pub(super) fn charge(
     request: &TransferRequest,
     paid: Amount,
     fee: Amount,
-) -> Decided {
+) -> DecisionResult {
     let posted = holds::post(state, request, paid, fee)?;
     let spent = request.intent.leaves(paid, fee)?;
     let command = wallet::Command::Spend { transfer: request.intent.transfer, spent };
@@ -257,7 +257,7 @@ pub(super) fn fail(
     id: TransferId,
     reason: &str,
     abstentions: Vec<Abstention>,
-) -> Decided {
+) -> DecisionResult {
     let intent = &state.request(id)?.intent;
     let transfer = state.transfer(id);
     if let Transfer::Signing(attempts) = transfer {
@@ -269,7 +269,7 @@ pub(super) fn fail(
 }
 
 /// Frees what accounts and the wallet had reserved for a transfer that ends without a payment.
-pub(super) fn release(state: &State, intent: &Intent) -> Decided {
+pub(super) fn release(state: &State, intent: &Intent) -> DecisionResult {
     let voided = holds::void(state, intent)?;
     if !state.active_wallet(intent.wallet)?.funds.is_reserved(intent.transfer) {
         return Ok(voided);
@@ -284,14 +284,14 @@ pub(super) fn end(
     id: TransferId,
     command: transfer::Command,
     reason: &str,
-) -> Decided {
+) -> DecisionResult {
     let intent = &state.request(id)?.intent;
     let events = state.ask_transfer(id, command)?;
     Ok(events.and(holds::void(state, intent)?).and(burn_all(state, state.transfer(id), reason)?))
 }
 
 /// Lets one officer stop a transfer. Once signers may have heard of it, only [`fail`] can end it.
-pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> Decided {
+pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
     state.charter.in_force()?.require_role(stopped.person, crate::charter::Role::Officer)?;
     let reason = format!("an officer stopped it: {}", stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
@@ -304,7 +304,7 @@ pub(super) fn fail_on_chain(
     attempt: u32,
     fee: Amount,
     reason: &str,
-) -> Decided {
+) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     // Otherwise a server could hide a signed transaction, claim that it failed, and free its hold.

@@ -1,7 +1,7 @@
 //! Policies come into force after their quorum and delay, unless an officer vetoes them.
 
 use super::{
-    Decided,
+    DecisionResult,
     proposal::{is_void, void},
 };
 use crate::{
@@ -21,7 +21,7 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Answers, &Policy), Refus
 
 /// Puts an approved policy in force once its delay is over. Voids the approvals instead if the
 /// policy can't come into force any more, and without waiting if too few of them still count.
-pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> Decided {
+pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let (answers, policy) = policy_of(state, id)?;
     let Some(approved_at) = answers.approved_at else {
         return ErrorCode::PolicyDelay.refuse("too few have approved it");
@@ -47,7 +47,7 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> Decided {
 }
 
 /// Lets an officer stop an approved policy before it comes into force.
-pub(super) fn veto(state: &State, id: ProposalId, officer: PersonId) -> Decided {
+pub(super) fn veto(state: &State, id: ProposalId, officer: PersonId) -> DecisionResult {
     state.charter.in_force()?.require_role(officer, Role::Officer)?;
     policy_of(state, id)?;
     state.ask_proposal(id, proposal::Command::Veto { person: officer })

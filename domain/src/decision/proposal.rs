@@ -1,6 +1,6 @@
 //! Proposals: who is asked, whose answers count, and what follows from them.
 
-use super::{Decided, Events, request::judge_again};
+use super::{DecisionResult, Events, request::judge_again};
 use crate::{
     Event, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
     charter::{CharterInForce, Role},
@@ -8,7 +8,7 @@ use crate::{
     proposal::{
         self, Answers, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject,
     },
-    statement::{self, ProposalContext, SignedAnswer, Verified},
+    statement::{self, ProposalContext, SignedAnswer, VerifiedVote},
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ pub(super) fn open(
     subject: Subject,
     quorums: Quorums,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let NewProposal { id, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
     charter.may_ask(maker, &subject)?;
@@ -83,7 +83,7 @@ pub(super) fn propose(
     new_proposal: NewProposal,
     subject: Subject,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     if matches!(subject, Subject::Transfer(_) | Subject::KeyCeremony(_) | Subject::ChangeKey(_)) {
         let reason = "transfers, keys and changes of keys have requests of their own";
         return ErrorCode::ProposalKind.refuse(reason);
@@ -99,7 +99,7 @@ pub(super) fn answer(
     id: ProposalId,
     signed: &SignedAnswer,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     // This is checked before the signature, so that makers get this reason whatever they signed with.
     if signed.approver == answers.opened.maker {
@@ -117,9 +117,9 @@ pub(super) fn answer(
 pub(super) fn record_answer(
     state: &State,
     id: ProposalId,
-    verified: Verified,
+    verified: VerifiedVote,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let approvers = approvers(state, answers)?;
     let events =
@@ -143,7 +143,7 @@ pub(super) fn fulfilled(id: ProposalId) -> Events {
 }
 
 /// Voids the approvals of a proposal that can't be carried out any more.
-pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> Decided {
+pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResult {
     state.ask_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
@@ -243,7 +243,7 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
     Ok(ProposalContext { log: state.charter.in_force()?.log, proposal: id, opened_at })
 }
 
-pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Decided {
+pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let events = state.ask_proposal(id, proposal::Command::Cancel { person })?;
     let question = answers.opened.subject.question();
@@ -251,7 +251,7 @@ pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Decided
     Ok(events.and(question.call_off(state, cancel, "its maker took it back")?))
 }
 
-pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> Decided {
+pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));
     let events = state.ask_proposal(id, proposal::Command::Expire { is_void, now })?;

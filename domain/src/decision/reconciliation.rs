@@ -1,13 +1,13 @@
 //! Differences between the log and other records, and who resolves them.
 
-use super::{Decided, ask};
+use super::{DecisionResult, ask};
 use crate::{
     ErrorCode, State, Stream,
     charter::Role,
     reconciliation::{self, DifferenceFound, DifferenceKind, DifferenceResolved},
 };
 
-pub(super) fn find(state: &State, difference: DifferenceFound) -> Decided {
+pub(super) fn find(state: &State, difference: DifferenceFound) -> DecisionResult {
     let charter = state.charter.in_force()?;
     if !charter.people.contains_key(&difference.owner) {
         let reason = format!("its owner {} is not in the charter", difference.owner);
@@ -19,7 +19,7 @@ pub(super) fn find(state: &State, difference: DifferenceFound) -> Decided {
     ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Find(difference))
 }
 
-pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> Decided {
+pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> DecisionResult {
     let owner = state.reconciliation.get(resolved.difference).map(|difference| difference.owner);
     let charter = state.charter.in_force()?;
     // The owner may have left the institution.

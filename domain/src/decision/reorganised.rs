@@ -1,16 +1,16 @@
 //! What follows when a reorganisation undoes a confirmed payment. Everything that it took is
 //! reserved again, until the chain has decided between the payment's transactions once more.
 
-use super::{Decided, holds, moves, observers, own_node};
+use super::{DecisionResult, holds, moves, observers, own_node};
 use crate::{
     Refusal, ErrorCode, State, TransferId,
     observation::ChainFact,
     transfer::{self, ConfirmedPayment, Transfer},
-    wallet::{self, Reservation, ReservationRestored, Spent},
+    wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
 
 /// Undoes a confirmed payment, because the server says that its block is not on the chain any more.
-pub(super) fn undo(state: &State, id: TransferId) -> Decided {
+pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
     let events = state.ask_transfer(id, transfer::Command::Reorganise)?;
@@ -23,24 +23,24 @@ pub(super) fn undo(state: &State, id: TransferId) -> Decided {
 }
 
 /// Reserves in the wallet what the payment had spent.
-fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> Decided {
+fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> DecisionResult {
     let not_reserved =
         || Refusal::new(ErrorCode::WalletReserved, "nothing was set aside for this transfer");
     let intent = &payment.attempts.request.intent;
     let confirmed = &payment.confirmed;
     let spent = match payment.spent.clone().ok_or_else(not_reserved)? {
-        Spent::Nonce(nonce) => {
+        SpentFunds::Nonce(nonce) => {
             let sums = intent.leaves(confirmed.paid, confirmed.fee)?;
-            Spent::Nonce(Reservation { sums, ..nonce })
+            SpentFunds::Nonce(Reservation { sums, ..nonce })
         }
-        coins @ Spent::Utxos(_) => coins,
+        coins @ SpentFunds::Utxos(_) => coins,
     };
     let restore = wallet::Command::Restore(ReservationRestored { transfer: id, spent });
     state.ask_wallet(intent.wallet, restore)
 }
 
 /// Removes the reverted transaction's change from the wallet, even if other transfers have reserved or spent it since.
-fn remove_change(state: &State, payment: &ConfirmedPayment) -> Decided {
+fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let wallet = payment.attempts.request.intent.wallet;
     let remove = |outpoint| state.ask_wallet(wallet, wallet::Command::RemoveCoin(outpoint));
     payment.change.iter().cloned().map(remove).collect()
@@ -48,7 +48,7 @@ fn remove_change(state: &State, payment: &ConfirmedPayment) -> Decided {
 
 /// Records that the payment is so deep in its chain that no reorganisation is expected to undo it. Its transaction is
 /// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
-pub(super) fn settle(state: &State, id: TransferId) -> Decided {
+pub(super) fn settle(state: &State, id: TransferId) -> DecisionResult {
     let events = state.ask_transfer(id, transfer::Command::Settle)?;
     observers::check(state, ChainFact::Paid(id))?;
     Ok(events)

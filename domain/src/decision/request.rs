@@ -4,17 +4,17 @@
 //! stricter policy does.
 
 use super::{
-    Decided, accounts, calls, clearance, clients, freeze, holds, own_node,
+    DecisionResult, accounts, calls, clearance, clients, freeze, holds, own_node,
     proposal::{self, NewProposal},
 };
 use crate::{
     ClientId, Intent, PersonId, Refusal, ErrorCode, State, Timestamp, TransferId, WalletId,
     cancellation,
     charter::Role,
-    policy::{Case, Facts, Label, Policy, PolicyDecision, Valuation},
+    policy::{PolicyInput, PolicyContext, Label, Policy, PolicyDecision, Valuation},
     proposal::{ProposedTransfer, check_expiry},
     transfer::{self, Requested, TransferRequest},
-    usage::Late,
+    usage::LateRequests,
     wallet::paid_successor,
 };
 use uuid::Uuid;
@@ -28,7 +28,7 @@ pub(super) fn request(
     intent: &Intent,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     state.charter.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
     clearance::check_listed(state, &intent.destination)?;
     let claim = state.active_account(intent.account)?;
@@ -61,7 +61,7 @@ pub(super) fn record_request(
     refills: Option<WalletId>,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let NewProposal { id: proposal, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
     let client = state.active_account(intent.account)?.client;
@@ -268,13 +268,13 @@ fn evaluate(
     state: &State,
     policy: &Policy,
     judged: &JudgedRequest<'_>,
-    late: Option<&Late>,
+    late: Option<&LateRequests>,
 ) -> Result<PolicyDecision, Refusal> {
     let JudgedRequest { intent, refills, maker, client, at, priced } = *judged;
     let charter = state.charter.in_force()?;
     let wallet_tier = state.active_wallet(intent.wallet)?.tier;
     let groups = charter.groups();
-    let facts = Facts {
+    let facts = PolicyContext {
         groups: &groups,
         destinations_since: &charter.destinations_since,
         usage: &state.usage,
@@ -283,7 +283,7 @@ fn evaluate(
         wallets: &state.wallets,
     };
     let class = policy.class(&state.clients, client);
-    let case = Case { intent, maker, client, class, wallet_tier, at, priced, refills, facts };
+    let case = PolicyInput { intent, maker, client, class, wallet_tier, at, priced, refills, facts };
     Ok(policy.evaluate(&case))
 }
 
@@ -321,7 +321,7 @@ pub(crate) fn judge_by_own_clock(
     state: &State,
     request: &TransferRequest,
     arrived_at: Option<Timestamp>,
-    late: &Late,
+    late: &LateRequests,
 ) -> Result<PolicyDecision, Refusal> {
     let policy = state.policy()?;
     let mut judged = judged_again(&request.intent, request)?;

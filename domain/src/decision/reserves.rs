@@ -2,7 +2,7 @@
 //! epoch: somebody opens it, the wallets' keys sign for it, and it is sealed with its totals or
 //! aborted. Here are the rules about who may do that.
 
-use super::{Decided, ask, observers};
+use super::{DecisionResult, ask, observers};
 use crate::{
     PersonId, ProposalId, ErrorCode, State, Stream, Timestamp,
     charter::Role,
@@ -11,12 +11,12 @@ use crate::{
 };
 
 /// Decides commands that concern only the epoch itself.
-pub(super) fn record(state: &State, command: Command) -> Decided {
+pub(super) fn record(state: &State, command: Command) -> DecisionResult {
     ask(Stream::Reserves, &state.reserves, command)
 }
 
 /// Opens an epoch, as a quorum or the policy's schedule asks.
-pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Decided {
+pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> DecisionResult {
     if state.reserves.owed().is_empty() {
         let reason = "no client is owed anything, so there is nothing to prove";
         return ErrorCode::ReservesState.refuse(reason);
@@ -24,7 +24,7 @@ pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Decided {
     record(state, Command::Open(proposal))
 }
 
-pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Decided {
+pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult {
     let Some(every_s) = state.policy()?.reserves_every_s else {
         let reason = "the policy has no schedule for proofs of reserves: ask its quorum";
         return ErrorCode::ReservesState.refuse(reason);
@@ -38,7 +38,7 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Decided {
 
 /// Records that a wallet's key has signed. The caller has verified the signature. Then the wallet
 /// counts, so observers must have seen what it holds.
-pub(super) fn prove(state: &State, proven: Proven) -> Decided {
+pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
     let key = state.active_wallet(proven.wallet)?.key;
     state.key(key).active()?;
     observers::check(state, ChainFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
@@ -46,13 +46,13 @@ pub(super) fn prove(state: &State, proven: Proven) -> Decided {
 }
 
 /// Seals an epoch or gives it up.
-pub(super) fn close(state: &State, person: PersonId, command: Command) -> Decided {
+pub(super) fn close(state: &State, person: PersonId, command: Command) -> DecisionResult {
     state.charter.in_force()?.may(person, &[Role::Officer, Role::Initiator])?;
     record(state, command)
 }
 
 /// Only a supervisor can confirm or dispute an epoch, because the institution has sealed it.
-pub(super) fn remark(state: &State, remarked: Remarked) -> Decided {
+pub(super) fn remark(state: &State, remarked: Remarked) -> DecisionResult {
     let roles = match remarked.remark {
         Remark::Delivered => [Role::Officer, Role::Initiator],
         Remark::Confirmed | Remark::Disputed => [Role::Auditor, Role::Regulator],

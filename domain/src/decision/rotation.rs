@@ -1,10 +1,10 @@
 //! The end of a rotation. `proposal/kinds/rotate.rs` begins it, and sweeps empty the wallet.
 
-use super::Decided;
+use super::DecisionResult;
 use crate::{ErrorCode, State, WalletId, key};
 
 /// Retires the key of a rotated wallet that holds nothing worth a sweep.
-pub(super) fn retire(state: &State, id: WalletId) -> Decided {
+pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     let holding = state.active_wallet(id)?;
     holding.rotation()?;
     let tokens = &state.policy()?.tokens;

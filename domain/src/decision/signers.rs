@@ -1,10 +1,10 @@
 //! Signers: they report what they run, officers quarantine them, and custodians visit those without a network.
 
-use super::{Decided, labels};
+use super::{DecisionResult, labels};
 use crate::{
     Bytes, ProposalId, Refusal, ErrorCode, SignerId, State, Timestamp,
     charter::{Enrolment, Role},
-    labels::{LabelChanged, Labelled},
+    labels::{LabelChanged, LabelTarget},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
     statement,
 };
@@ -49,7 +49,7 @@ pub fn check_programs<'a>(
 }
 
 /// Records that the server has reached a signer, and what the signer runs. Also records a program that isn't admitted.
-pub(super) fn reach(state: &State, id: SignerId, report: ProgramReport, now: Timestamp) -> Decided {
+pub(super) fn reach(state: &State, id: SignerId, report: ProgramReport, now: Timestamp) -> DecisionResult {
     let charter = state.charter.in_force()?;
     if charter.is_offline(id) {
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
@@ -89,14 +89,14 @@ fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
 }
 
 /// Lets one officer quarantine a signer at once.
-pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> Decided {
+pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> DecisionResult {
     state.charter.in_force()?.require_role(quarantined.person, Role::Officer)?;
     state.ask_signer(id, Command::Quarantine(quarantined))
 }
 
 /// Records a visit. It can also be recorded after the signer was quarantined, because what it
 /// signed before may be known to others.
-pub(super) fn visit(state: &State, visited: Visited) -> Decided {
+pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let id = visited.signer;
     if !charter.is_offline(id) {
@@ -114,7 +114,7 @@ pub(super) fn visit(state: &State, visited: Visited) -> Decided {
 }
 
 /// Records a signer that the charter names from now on, and its label.
-pub(crate) fn enrol(state: &State, enrolment: &Enrolment, proposal: Option<ProposalId>) -> Decided {
+pub(crate) fn enrol(state: &State, enrolment: &Enrolment, proposal: Option<ProposalId>) -> DecisionResult {
     let enrolled = Enrolled {
         running: enrolment.running.clone(),
         identity_key: enrolment.identity_key.clone(),
@@ -122,6 +122,6 @@ pub(crate) fn enrol(state: &State, enrolment: &Enrolment, proposal: Option<Propo
     };
     let events = state.ask_signer(enrolment.id, Command::Enrol(enrolled))?;
     let Some(label) = enrolment.label.clone() else { return Ok(events) };
-    let changed = LabelChanged { labelled: Labelled::Signer(enrolment.id), label, proposal };
+    let changed = LabelChanged { labelled: LabelTarget::Signer(enrolment.id), label, proposal };
     Ok(events.and(labels::decide(state, changed)?))
 }

@@ -4,7 +4,7 @@
 //! transfers end because their transactions expired, or because others spent what they need.
 
 use super::{
-    Decided, Events, freeze, observers,
+    DecisionResult, Events, freeze, observers,
     payment::{charge, check_attempt, fulfil, release, void},
 };
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     transfer::{
         self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
     },
-    wallet::{self, Coin},
+    wallet::{self, Utxo},
 };
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub(super) fn authorise_return(
     id: TransferId,
     returned: ReturnAuthorised,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let intent = &request.intent;
@@ -76,10 +76,10 @@ pub(super) fn abandon(
     state: &State,
     id: TransferId,
     abandoned: Abandoned,
-    change: Vec<Coin>,
-) -> Decided {
+    change: Vec<Utxo>,
+) -> DecisionResult {
     // The worker may repeat this step, for example after a crash.
-    if matches!(state.transfer(id), Transfer::Closed(transfer::Closed::Abandoned)) {
+    if matches!(state.transfer(id), Transfer::Closed(transfer::ClosedTransfer::Abandoned)) {
         return Ok(Events::default());
     }
     let request = state.request(id)?;
@@ -97,7 +97,7 @@ pub(super) fn abandon(
 
 /// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
 /// again.
-pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> Decided {
+pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     if !matches!(request.intent.network().funds(), FundsModel::Expiring | FundsModel::Pooled) {
@@ -121,11 +121,11 @@ pub(crate) fn cancellation_proposal(transfer: &Transfer) -> Option<ProposalId> {
 pub(super) fn add_change(
     state: &State,
     id: WalletId,
-    change: Vec<Coin>,
+    change: Vec<Utxo>,
     transaction: Option<&Txid>,
-) -> Decided {
+) -> DecisionResult {
     let mut outpoints = BTreeSet::new();
-    let add = |coin: Coin| {
+    let add = |coin: Utxo| {
         if transaction != Some(&coin.outpoint.txid) {
             let reason = "change must be an output of the transfer's own transaction";
             return ErrorCode::WalletState.refuse(reason);

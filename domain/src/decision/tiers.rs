@@ -5,7 +5,7 @@ use crate::{
     FundsModel, Network, Refusal, ErrorCode, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, CeremonyPlan, Protocol},
-    wallet::{Holders, ActiveWallet, Tier},
+    wallet::{ParticipantCounts, ActiveWallet, Tier},
 };
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ pub(super) fn check(
     let charter = state.charter.in_force()?;
     for (tier, key, signers) in &wallets {
         let threshold = key.plan.threshold;
-        let holders = Holders::new(charter, threshold, key.cosigners.len(), signers, &hot_signers);
+        let holders = ParticipantCounts::new(charter, threshold, key.cosigners.len(), signers, &hot_signers);
         holders.check(*tier).map_err(|refusal| {
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
@@ -112,7 +112,7 @@ pub(super) fn check_witnesses(
 ) -> Result<(), Refusal> {
     let signers = plan.participants.iter().copied().collect();
     let holders =
-        Holders::new(charter, plan.threshold, outside_cosigners, &signers, &BTreeSet::new());
+        ParticipantCounts::new(charter, plan.threshold, outside_cosigners, &signers, &BTreeSet::new());
     let witnesses = charter.witnesses();
     let overlap = u16::try_from(holders.overlap(witnesses)).unwrap_or(u16::MAX);
     let needed = charter.cosignatures(overlap);

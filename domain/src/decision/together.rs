@@ -5,13 +5,13 @@
 //! nobody can write the signed text again. The approver then signs the rest. That list is shorter, so this ends.
 
 use super::{
-    Decided, Events,
+    DecisionResult, Events,
     proposal::{can_answer, proposal_context, record_answer},
 };
 use crate::{
     Event, PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp,
     proposal::{ApprovedProposal, BookedSums, Booking, Opened, Subject},
-    statement::{self, ListedProposal, SignedAnswer, Verified},
+    statement::{self, ListedProposal, SignedAnswer, VerifiedVote},
 };
 use std::collections::BTreeSet;
 
@@ -76,7 +76,7 @@ pub(super) fn approve(
     proposals: &[ProposalId],
     signed: &SignedAnswer,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let text = statement_together(state, proposals, signed.approver)?;
     let verified = statement::verify_together(state, &text, signed)?;
     let mut booked = BookedSums::default();
@@ -90,10 +90,10 @@ pub(super) fn approve(
 fn approve_one(
     state: &State,
     id: ProposalId,
-    verified: &Verified,
+    verified: &VerifiedVote,
     booked: &mut BookedSums,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let events = record_answer(state, id, verified.clone(), now)?;
     if let Subject::Book(booking) = &answers.opened.subject

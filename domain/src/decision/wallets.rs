@@ -1,10 +1,10 @@
 //! Rules for creating wallets and deriving their addresses.
 
-use super::{Decided, Events, own_node, tiers};
+use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
     Address, AddressPath, Branch, PersonId, Refusal, ErrorCode, SignatureKind, State, WalletId,
     charter::Role,
-    key::{self, Custody, Protocol},
+    key::{self, KeyScheme, Protocol},
     wallet::{self, AddressDerived, Created, DerivedAddress, ActiveWallet},
 };
 
@@ -27,7 +27,7 @@ pub(super) fn create_wallet(
     id: WalletId,
     created: Created,
     initiator: PersonId,
-) -> Decided {
+) -> DecisionResult {
     let Created { network, key: key_id, tier } = created;
     let charter = state.charter.in_force()?;
     charter.may(initiator, &[Role::Initiator])?;
@@ -48,7 +48,7 @@ pub(super) fn create_wallet(
 /// belong to child keys, and an HSM signs only with the key itself.
 fn has_one_address(state: &State, holding: &ActiveWallet) -> Result<bool, Refusal> {
     let key = state.key(holding.key).existing()?;
-    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.custody() != Custody::Shares)
+    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Shares)
 }
 
 /// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
@@ -62,7 +62,7 @@ pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressP
     })
 }
 
-pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> Decided {
+pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> DecisionResult {
     let holding = state.active_wallet(id)?;
     if let Some(owner) = derived.account {
         let claim = state.active_account(owner)?;

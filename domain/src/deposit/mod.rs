@@ -25,7 +25,7 @@ events! {
         pub account: AccountId,
         pub asset: Asset,
         pub amount: Amount,
-        pub origin: Origin,
+        pub origin: DepositOrigin,
         /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
         /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
         /// log is about several items); `id#call.symbol` for what a call of ours brought without a log; or the
@@ -85,7 +85,7 @@ pub const MAX_SENDERS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Origin {
+pub enum DepositOrigin {
     /// A transaction paid the address.
     Payment,
     /// A block reward was paid to the address.
@@ -96,7 +96,7 @@ pub enum Origin {
     Difference,
 }
 
-impl Origin {
+impl DepositOrigin {
     /// The confirmations after which the chain lets it be spent: `COINBASE_MATURITY` and
     /// `PEGOUT_MATURITY` of Litecoin Core's `consensus/consensus.h`.
     const fn maturity(self) -> u32 {

@@ -15,7 +15,7 @@ fn seen(height: u64) -> DepositSeen {
         account: AccountId(Uuid::from_u128(2)),
         asset: crate::Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(5),
-        origin: Origin::Payment,
+        origin: DepositOrigin::Payment,
         place: "place".to_owned(),
         block: block(height),
         senders: None,
@@ -68,7 +68,7 @@ fn a_deposit_is_credited_once_it_has_enough_confirmations() {
 
 #[test]
 fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
-    for (origin, matures) in [(Origin::Coinbase, 100), (Origin::PegOut, 6)] {
+    for (origin, matures) in [(DepositOrigin::Coinbase, 100), (DepositOrigin::PegOut, 6)] {
         let arrived = || DepositEvent::from(DepositSeen { origin, ..seen(1) });
         given::<Deposit>([arrived()]).when(credit(matures - 1)).then_refused(ErrorCode::DepositState);
         let credited = Credited { confirmations: matures };

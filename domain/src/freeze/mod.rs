@@ -53,7 +53,7 @@ pub const MAX_REASON: usize = 500;
 #[serde(from = "StoredFreezes")]
 pub struct Freezes {
     /// The freezes in force.
-    standing: BTreeMap<FreezeId, Frozen>,
+    standing: BTreeMap<FreezeId, ActiveFreeze>,
     /// The ids by scope, so that a check needn't search all freezes.
     #[serde(skip)]
     by_scope: BTreeMap<FreezeScope, BTreeSet<FreezeId>>,
@@ -64,7 +64,7 @@ pub struct Freezes {
 /// [`Freezes`] without its index.
 #[derive(Deserialize)]
 struct StoredFreezes {
-    standing: BTreeMap<FreezeId, Frozen>,
+    standing: BTreeMap<FreezeId, ActiveFreeze>,
     lifted: BTreeSet<FreezeId>,
 }
 
@@ -79,7 +79,7 @@ impl From<StoredFreezes> for Freezes {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Frozen {
+pub struct ActiveFreeze {
     pub scope: FreezeScope,
     pub person: PersonId,
     pub reason: String,
@@ -95,11 +95,11 @@ pub enum Command {
 
 impl Freezes {
     /// The freezes in force.
-    pub fn standing(&self) -> impl Iterator<Item = (FreezeId, &Frozen)> {
+    pub fn standing(&self) -> impl Iterator<Item = (FreezeId, &ActiveFreeze)> {
         self.standing.iter().map(|(id, frozen)| (*id, frozen))
     }
 
-    pub fn get(&self, id: FreezeId) -> Option<&Frozen> {
+    pub fn get(&self, id: FreezeId) -> Option<&ActiveFreeze> {
         self.standing.get(&id)
     }
 
@@ -194,7 +194,7 @@ impl Aggregate for Freezes {
         match command {
             Command::Set(set) => {
                 check_reason(&set.reason)?;
-                let same = Frozen {
+                let same = ActiveFreeze {
                     scope: set.scope.clone(),
                     person: set.person,
                     reason: set.reason.clone(),
@@ -228,7 +228,7 @@ impl Aggregate for Freezes {
                     return corrupt("set already");
                 }
                 let frozen =
-                    Frozen { scope: scope.clone(), person: *person, reason: reason.clone() };
+                    ActiveFreeze { scope: scope.clone(), person: *person, reason: reason.clone() };
                 self.standing.insert(*freeze, frozen);
                 self.by_scope.entry(scope.clone()).or_default().insert(*freeze);
             }

@@ -6,7 +6,7 @@
 //! Each try has its own epoch number, so that nothing of a failed try is mistaken for the next one.
 
 use super::{
-    ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, Custody,
+    ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, KeyScheme,
     EpochAdvanced, EpochConfirmed, KeyChange, KeyEvent, Protocol, RoundPublished,
     making::publish_round,
 };
@@ -22,7 +22,7 @@ const MAX_RETRIES: u32 = 100;
 
 /// A change that waits for its quorum, or is under way.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Change {
+pub struct ShareChange {
     pub request: KeyChange,
     /// The epoch of the new shares.
     pub epoch: u32,
@@ -65,12 +65,12 @@ impl KeyChange {
     /// checks whether signers are enrolled and trusted.
     pub fn holders_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
         let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
-        if active.plan.protocol.custody() == Custody::Cosigners {
+        if active.plan.protocol.scheme() == KeyScheme::Cosigners {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
                            wallet to one with other cosigners";
             return refuse_plan(reason.to_owned());
         }
-        if active.plan.protocol.custody() != Custody::Shares {
+        if active.plan.protocol.scheme() != KeyScheme::Shares {
             return refuse_plan("only a key in shares can have its shares changed".to_owned());
         }
         if let Some(stranger) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
@@ -152,14 +152,14 @@ impl KeyChange {
 
 impl ActiveKey {
     /// The approved change to this epoch.
-    pub fn change_under_way(&self, epoch: u32) -> Result<&Change, Refusal> {
+    pub fn change_under_way(&self, epoch: u32) -> Result<&ShareChange, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
             _ => ErrorCode::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
         }
     }
 
-    fn current_change(&self) -> Result<&Change, Refusal> {
+    fn current_change(&self) -> Result<&ShareChange, Refusal> {
         let none = || Refusal::new(ErrorCode::KeyState, "no change of the key is under way");
         self.change.as_ref().ok_or_else(none)
     }
@@ -263,7 +263,7 @@ impl ActiveKey {
     fn begin_change(&mut self, requested: &ChangeRequested) -> Option<()> {
         let holders = requested.change.holders_after(self).ok()?;
         self.epochs_asked = requested.epoch;
-        self.change = Some(Change {
+        self.change = Some(ShareChange {
             request: requested.change.clone(),
             epoch: requested.epoch,
             proposal: requested.proposal,
@@ -286,7 +286,7 @@ impl ActiveKey {
     }
 }
 
-impl Change {
+impl ShareChange {
     /// A signer's number in the protocol after the change.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
         self.holders.iter().find(|(_, holder)| **holder == signer).map(|(index, _)| *index)

@@ -2,7 +2,7 @@
 //! log, so that all participants get the same. The key exists once all have confirmed the same one.
 
 use super::{
-    Activated, ActiveKey, Ceremony, Confirmed, Custody, KeyEvent, MAX_ROUNDS, Proof, RoundPublished,
+    Activated, ActiveKey, Ceremony, Confirmed, KeyScheme, KeyEvent, MAX_ROUNDS, PossessionStatus, RoundPublished,
 };
 use crate::{Bytes, Refusal, ErrorCode, SignerId};
 use std::collections::BTreeMap;
@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 impl ActiveKey {
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
         // In round 1 of a multisig key, each holder has published its key expression.
-        let expressions = match ceremony.plan.protocol.custody() {
-            Custody::Cosigners => ceremony.rounds.remove(&1).unwrap_or_default(),
-            Custody::Shares | Custody::Whole => BTreeMap::new(),
+        let expressions = match ceremony.plan.protocol.scheme() {
+            KeyScheme::Cosigners => ceremony.rounds.remove(&1).unwrap_or_default(),
+            KeyScheme::Shares | KeyScheme::Whole => BTreeMap::new(),
         };
         Self {
             expressions,
@@ -28,7 +28,7 @@ impl ActiveKey {
             backups: BTreeMap::new(),
             drilled: BTreeMap::new(),
             cosigners: ceremony.cosigners,
-            proof: Proof::Awaited,
+            proof: PossessionStatus::Awaited,
             wallet: None,
             retired: false,
             proposal: ceremony.proposal,
@@ -88,14 +88,14 @@ impl Ceremony {
     /// The first participant generates a whole key. The others confirm it afterwards, because they
     /// hold a copy.
     fn check_turn(&self, signer: SignerId) -> Result<(), Refusal> {
-        match (self.plan.protocol.custody(), self.plan.participants.first()) {
-            (Custody::Whole, Some(maker))
+        match (self.plan.protocol.scheme(), self.plan.participants.first()) {
+            (KeyScheme::Whole, Some(maker))
                 if *maker != signer && !self.confirmed.contains_key(maker) =>
             {
                 let reason = format!("signer {maker} makes the key, and must confirm it first");
                 ErrorCode::CeremonyDisagreement.refuse(reason)
             }
-            (Custody::Whole | Custody::Shares | Custody::Cosigners, _) => Ok(()),
+            (KeyScheme::Whole | KeyScheme::Shares | KeyScheme::Cosigners, _) => Ok(()),
         }
     }
 

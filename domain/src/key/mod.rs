@@ -11,10 +11,10 @@ mod plan;
 mod proof;
 mod protocol;
 
-pub use change::{Change, ChangeCommand};
+pub use change::{ShareChange, ChangeCommand};
 pub use command::Command;
 pub use event::*;
-pub use protocol::{Custody, Protocol};
+pub use protocol::{KeyScheme, Protocol};
 
 use crate::{
     Aggregate, Bytes, Corrupt, ProposalId, Refusal, ErrorCode, SignerId, Timestamp, WalletId,
@@ -55,7 +55,7 @@ pub struct KeyRequest {
 
 /// Whether a key has shown that it can sign.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Proof {
+pub enum PossessionStatus {
     /// The key can't hold anything yet.
     Awaited,
     Given {
@@ -93,7 +93,7 @@ pub struct ActiveKey {
     /// The highest epoch that was ever tried.
     pub epochs_asked: u32,
     /// A change of shares that waits for its quorum, or is under way.
-    pub change: Option<Change>,
+    pub change: Option<ShareChange>,
     /// The last backup of each holder's share, of any epoch.
     pub backups: BTreeMap<SignerId, BackedUp>,
     /// When the last drill with each backup was, by the holder's clock.
@@ -104,7 +104,7 @@ pub struct ActiveKey {
     pub expressions: BTreeMap<SignerId, Bytes>,
     /// For a multisig key: the cosigners' signatures for the proof so far, by place from 1.
     pub parts: BTreeMap<u16, Bytes>,
-    pub proof: Proof,
+    pub proof: PossessionStatus,
     /// The only wallet that the key signs for.
     pub wallet: Option<WalletId>,
     /// Whether the key's wallet was rotated and swept. The key still signs what leaves that wallet:
@@ -130,7 +130,7 @@ impl Key {
             Self::Unknown => "unknown",
             Self::Requested(_) => "awaiting approval",
             Self::Ceremony(_) => "being made",
-            Self::Active(ActiveKey { proof: Proof::Awaited, .. }) => "unproven",
+            Self::Active(ActiveKey { proof: PossessionStatus::Awaited, .. }) => "unproven",
             Self::Active(ActiveKey { retired: true, .. }) => "retired",
             Self::Active(_) => "active",
             Self::Failed => "failed",
@@ -260,7 +260,7 @@ impl Aggregate for Key {
                 Self::Active(ActiveKey::from_ceremony(ceremony, activated))
             }
             (Self::Active(active), E::Proven(proven)) => {
-                Self::Active(ActiveKey { proof: Proof::Given { epoch: proven.epoch }, ..active })
+                Self::Active(ActiveKey { proof: PossessionStatus::Given { epoch: proven.epoch }, ..active })
             }
             (Self::Active(mut active), E::CosignerProven(proven)) => {
                 active.parts.insert(proven.place, proven.signature.clone());

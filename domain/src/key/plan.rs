@@ -1,6 +1,6 @@
 //! Checks whether a ceremony can be carried out. The quorum decides whether it may be.
 
-use super::{CeremonyPlan, Cosigner, Custody};
+use super::{CeremonyPlan, Cosigner, KeyScheme};
 use crate::{Refusal, ErrorCode, SignerId};
 use std::collections::BTreeSet;
 
@@ -16,23 +16,23 @@ impl CeremonyPlan {
             return ErrorCode::CeremonyPlan.refuse("a signer is named twice");
         }
         let threshold = usize::from(self.threshold);
-        match self.protocol.custody() {
-            Custody::Shares if threshold < 2 || threshold > holders || holders > 10 => {
+        match self.protocol.scheme() {
+            KeyScheme::Shares if threshold < 2 || threshold > holders || holders > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
                     "a key in shares needs 2 to 10 holders, at least 2 of whom sign; this is \
                      {threshold} of {holders}"
                 ))
             }
-            Custody::Whole if threshold != 1 || holders == 0 || holders > 10 => ErrorCode::CeremonyPlan
+            KeyScheme::Whole if threshold != 1 || holders == 0 || holders > 10 => ErrorCode::CeremonyPlan
                 .refuse(format!(
                     "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
                  {holders}"
                 )),
-            Custody::Shares | Custody::Whole if !cosigners.is_empty() => {
+            KeyScheme::Shares | KeyScheme::Whole if !cosigners.is_empty() => {
                 ErrorCode::CeremonyPlan.refuse("only a multisig key has cosigners besides its holders")
             }
-            Custody::Cosigners => self.check_cosigners(cosigners),
-            Custody::Shares | Custody::Whole => Ok(()),
+            KeyScheme::Cosigners => self.check_cosigners(cosigners),
+            KeyScheme::Shares | KeyScheme::Whole => Ok(()),
         }
     }
 

@@ -2,24 +2,24 @@
 //! so that no deposit arrives at a key that can't sign. After a change of shares, the new ones do it
 //! again. The caller has verified the signatures, and auditors verify them again.
 
-use super::{ActiveKey, CosignerProven, Custody, KeyEvent, Proof, Proven};
+use super::{ActiveKey, CosignerProven, KeyScheme, KeyEvent, PossessionStatus, Proven};
 use crate::{Bytes, Refusal, ErrorCode};
 
 impl ActiveKey {
     /// What a spend proof calls the key: its public key. A multisig key has none of its own, so its
     /// descriptor is used.
     pub const fn proven_as(&self) -> &Bytes {
-        match self.plan.protocol.custody() {
-            Custody::Shares | Custody::Whole => &self.public_key,
-            Custody::Cosigners => &self.public_package,
+        match self.plan.protocol.scheme() {
+            KeyScheme::Shares | KeyScheme::Whole => &self.public_key,
+            KeyScheme::Cosigners => &self.public_package,
         }
     }
 
     /// Refuses a key that has not yet shown that it can sign, so that it can't hold anything.
     pub fn check_proven(&self) -> Result<(), Refusal> {
         match self.proof {
-            Proof::Given { .. } => Ok(()),
-            Proof::Awaited => {
+            PossessionStatus::Given { .. } => Ok(()),
+            PossessionStatus::Awaited => {
                 ErrorCode::KeyUnproven.refuse("the key has not shown yet that it can sign")
             }
         }
@@ -27,16 +27,16 @@ impl ActiveKey {
 
     /// How many signatures the proof needs: one, or one from each cosigner.
     pub fn required_signatures(&self) -> usize {
-        match self.plan.protocol.custody() {
-            Custody::Shares | Custody::Whole => 1,
-            Custody::Cosigners => self.holders.len().saturating_add(self.cosigners.len()),
+        match self.plan.protocol.scheme() {
+            KeyScheme::Shares | KeyScheme::Whole => 1,
+            KeyScheme::Cosigners => self.holders.len().saturating_add(self.cosigners.len()),
         }
     }
 
     /// Only the first signature of each cosigner counts. The caller has verified it, so another one
     /// adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
-        if self.plan.protocol.custody() != Custody::Cosigners {
+        if self.plan.protocol.scheme() != KeyScheme::Cosigners {
             let reason = "the key has no cosigners: its holders sign one proof together";
             return ErrorCode::KeyUnproven.refuse(reason);
         }
@@ -51,7 +51,7 @@ impl ActiveKey {
             return ErrorCode::KeyUnproven.refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
         }
         self.check_epoch(proven.epoch)?;
-        if self.parts.contains_key(&proven.place) || matches!(self.proof, Proof::Given { .. }) {
+        if self.parts.contains_key(&proven.place) || matches!(self.proof, PossessionStatus::Given { .. }) {
             return Ok(Vec::new());
         }
         Ok(vec![proven.into()])
@@ -65,7 +65,7 @@ impl ActiveKey {
             return ErrorCode::KeyUnproven.refuse(reason);
         }
         // The proof repeats the signatures that were verified and recorded one by one.
-        if self.plan.protocol.custody() == Custody::Cosigners
+        if self.plan.protocol.scheme() == KeyScheme::Cosigners
             && !self.parts.values().eq(&proven.signatures)
         {
             let reason =
@@ -74,7 +74,7 @@ impl ActiveKey {
         }
         self.check_epoch(proven.epoch)?;
         // After a crash, the server may send the same proof again.
-        let is_known = self.proof == Proof::Given { epoch: self.epoch };
+        let is_known = self.proof == PossessionStatus::Given { epoch: self.epoch };
         Ok(if is_known { Vec::new() } else { vec![proven.into()] })
     }
 

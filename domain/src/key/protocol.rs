@@ -41,15 +41,15 @@ impl Protocol {
         }
     }
 
-    pub const fn custody(self) -> Custody {
+    pub const fn scheme(self) -> KeyScheme {
         match self {
-            Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => Custody::Shares,
+            Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => KeyScheme::Shares,
             Self::Pkcs11Secp256k1
             | Self::Pkcs11P256
             | Self::Pkcs11Ed25519
             | Self::Pkcs11Rsa2048
-            | Self::VaultEd25519 => Custody::Whole,
-            Self::MultisigP2wsh | Self::MultisigP2tr => Custody::Cosigners,
+            | Self::VaultEd25519 => KeyScheme::Whole,
+            Self::MultisigP2wsh | Self::MultisigP2tr => KeyScheme::Cosigners,
         }
     }
 
@@ -90,7 +90,7 @@ impl Protocol {
 
 /// The form in which a key's secret exists.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Custody {
+pub enum KeyScheme {
     /// Any *t* of *n* shares sign, and the whole key exists nowhere.
     Shares,
     /// A device has the whole key. Several devices can have the same one, and any of them signs.

@@ -5,7 +5,7 @@ use super::{Groups, Label, Valuation};
 use crate::{
     Address, ClientId, Intent, Network, PersonId, Timestamp, WalletId,
     price::Prices,
-    usage::{Late, Usage},
+    usage::{LateRequests, Usage},
     wallet::{Tier, Wallet},
 };
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub type AllowlistDates = BTreeMap<Network, BTreeMap<Address, Timestamp>>;
 
 /// A transfer that a policy evaluates.
 #[derive(Clone, Copy, Debug)]
-pub struct Case<'a> {
+pub struct PolicyInput<'a> {
     pub intent: &'a Intent,
     pub maker: PersonId,
     pub client: ClientId,
@@ -29,12 +29,12 @@ pub struct Case<'a> {
     pub priced: Option<&'a Valuation>,
     /// The wallet of ours that gets it, if the server asks for a refill.
     pub refills: Option<WalletId>,
-    pub facts: Facts<'a>,
+    pub facts: PolicyContext<'a>,
 }
 
 /// What the log knew when the transfer was requested.
 #[derive(Clone, Copy, Debug)]
-pub struct Facts<'a> {
+pub struct PolicyContext<'a> {
     /// The approvers of each group.
     pub groups: &'a Groups,
     pub destinations_since: &'a AllowlistDates,
@@ -42,7 +42,7 @@ pub struct Facts<'a> {
     pub usage: &'a Usage,
     /// Earlier requests that reached a signer late, so that it counts them by its own clock. `None` if only the log's
     /// dates count.
-    pub late: Option<&'a Late>,
+    pub late: Option<&'a LateRequests>,
     pub prices: &'a Prices,
     pub wallets: &'a BTreeMap<WalletId, Wallet>,
 }

@@ -1,7 +1,7 @@
 //! What a policy decided about a transfer. This is stored in the log.
 
-use super::{Kind, Label, Quorums};
-use crate::{Amount, Refusal, Timestamp, clearance::Check};
+use super::{EffectKind, Label, Quorums};
+use crate::{Amount, Refusal, Timestamp, clearance::ScreeningCheck};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub struct RuleVerdict {
     /// The rule's id in the policy, or the kind's name for a built-in rule.
     pub rule: Label,
-    pub kind: Kind,
+    pub kind: EffectKind,
     pub passed: bool,
     /// What the rule looked at.
     pub inputs: BTreeMap<Label, String>,
@@ -43,7 +43,7 @@ pub struct PolicyDecision {
     /// What compliance must clear before people are asked, and the highest age of its answer in
     /// seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub checks: BTreeMap<Check, u64>,
+    pub checks: BTreeMap<ScreeningCheck, u64>,
     /// `None` if there was no current price.
     pub priced: Option<Valuation>,
 }

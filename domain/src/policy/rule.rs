@@ -1,6 +1,6 @@
 //! One rule of a policy: which transfers it applies to, and what it demands of them.
 
-use super::{Demand, Destination, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
+use super::{RuleEffect, Destination, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
 use crate::{Amount, Asset, ClientId, Network, PersonId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ pub struct PolicyRule {
     pub id: Label,
     #[serde(default, skip_serializing_if = "Scope::is_everything")]
     pub scope: Scope,
-    pub demand: Demand,
+    pub demand: RuleEffect,
 }
 
 /// The transfers to which a rule applies: those that match every set. An empty set matches all.

@@ -7,12 +7,12 @@ use std::fmt;
 /// A length of time, in seconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Span(pub u64);
+pub struct TimeSpan(pub u64);
 
 /// From the longest to the shortest. Lengths of time must be written in this order.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
-impl TryFrom<String> for Span {
+impl TryFrom<String> for TimeSpan {
     type Error = TextError;
 
     fn try_from(text: String) -> Result<Self, TextError> {
@@ -34,13 +34,13 @@ impl TryFrom<String> for Span {
     }
 }
 
-impl From<Span> for String {
-    fn from(span: Span) -> Self {
+impl From<TimeSpan> for String {
+    fn from(span: TimeSpan) -> Self {
         span.to_string()
     }
 }
 
-impl fmt::Display for Span {
+impl fmt::Display for TimeSpan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut left = self.0;
         let mut written = false;
@@ -58,22 +58,22 @@ impl fmt::Display for Span {
 
 #[cfg(test)]
 mod tests {
-    use super::Span;
+    use super::TimeSpan;
 
     #[test]
     fn a_length_of_time_is_read_and_written() {
         for (text, seconds) in [("0s", 0), ("90s", 90), ("24h", 86_400), ("1d 12h", 129_600)] {
-            assert_eq!(Span::try_from(text.to_owned()).map(|span| span.0), Ok(seconds), "{text}");
+            assert_eq!(TimeSpan::try_from(text.to_owned()).map(|span| span.0), Ok(seconds), "{text}");
         }
         for (seconds, text) in [(0, "0s"), (90, "1m 30s"), (86_400, "1d"), (129_600, "1d 12h")] {
-            assert_eq!(Span(seconds).to_string(), text);
+            assert_eq!(TimeSpan(seconds).to_string(), text);
         }
     }
 
     #[test]
     fn an_error_about_a_length_of_time_says_what_would_be_right() {
         for wrong in ["", "24", "h", "1.5h", "-1h", "12h 1d", "1h  1m", "99999999999999999999s"] {
-            assert!(Span::try_from(wrong.to_owned()).is_err(), "{wrong}");
+            assert!(TimeSpan::try_from(wrong.to_owned()).is_err(), "{wrong}");
         }
     }
 }

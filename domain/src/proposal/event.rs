@@ -2,7 +2,7 @@
 
 use super::Subject;
 use crate::{
-    Bytes, Command, PersonId, Timestamp, approval_key::Evidence, event::events, policy::Quorums,
+    Bytes, Command, PersonId, Timestamp, approval_key::VoteEvidence, event::events, policy::Quorums,
 };
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ events! {
         /// What proves that the key signed the approval statement. `None` if that was about several proposals: then only
         /// the entry's command has it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub evidence: Option<Evidence>,
+        pub evidence: Option<VoteEvidence>,
         /// Whether the approver is a program.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub program: bool,
@@ -47,7 +47,7 @@ events! {
         /// One of the approver's keys.
         pub key: Bytes,
         /// What proves that the key signed the approval statement.
-        pub evidence: Evidence,
+        pub evidence: VoteEvidence,
         /// Whether the approver is a program.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub program: bool,
@@ -91,7 +91,7 @@ impl Opened {
 
 impl Approved {
     /// Returns what proves this approval. `command` is that of the event's entry.
-    pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a Evidence> {
+    pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a VoteEvidence> {
         if let Command::ApproveTogether { evidence, .. } = command {
             return Some(evidence);
         }

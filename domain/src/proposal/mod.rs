@@ -12,7 +12,7 @@ pub use kinds::*;
 use crate::{
     Aggregate, Corrupt, PersonId, Refusal, ErrorCode, Timestamp,
     policy::Quorums,
-    statement::{Answer, SignedAnswer, Verified},
+    statement::{Answer, SignedAnswer, VerifiedVote},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +27,11 @@ pub enum Proposal {
     Open(Box<Answers>),
     QuorumReached(Box<Answers>),
     /// Nothing can happen to it any more.
-    Closed(Closed),
+    Closed(ClosedProposal),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Closed {
+pub enum ClosedProposal {
     Rejected,
     Expired,
     Cancelled,
@@ -73,9 +73,9 @@ pub enum Command {
         /// The longest time until it expires.
         lifetime_s: u64,
     },
-    /// [`Verified`] proves that the signature was checked.
+    /// [`VerifiedVote`] proves that the signature was checked.
     Answer {
-        answer: Verified,
+        answer: VerifiedVote,
         approvers: Approvers,
         now: Timestamp,
     },
@@ -112,12 +112,12 @@ impl Proposal {
             Self::Unknown => "unknown",
             Self::Open(_) => "open",
             Self::QuorumReached(_) => "approved",
-            Self::Closed(Closed::Rejected) => "rejected",
-            Self::Closed(Closed::Expired) => "expired",
-            Self::Closed(Closed::Cancelled) => "cancelled",
-            Self::Closed(Closed::Fulfilled) => "fulfilled",
-            Self::Closed(Closed::Voided) => "voided",
-            Self::Closed(Closed::Vetoed) => "vetoed",
+            Self::Closed(ClosedProposal::Rejected) => "rejected",
+            Self::Closed(ClosedProposal::Expired) => "expired",
+            Self::Closed(ClosedProposal::Cancelled) => "cancelled",
+            Self::Closed(ClosedProposal::Fulfilled) => "fulfilled",
+            Self::Closed(ClosedProposal::Voided) => "voided",
+            Self::Closed(ClosedProposal::Vetoed) => "vetoed",
         }
     }
 
@@ -206,7 +206,7 @@ impl Answers {
 
     fn answer(
         &self,
-        answer: Verified,
+        answer: VerifiedVote,
         approvers: &Approvers,
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
@@ -332,14 +332,14 @@ impl Aggregate for Proposal {
                 answers.approved_at = Some(time);
                 Self::QuorumReached(answers)
             }
-            (Self::Open(_), E::Rejected(_)) => Self::Closed(Closed::Rejected),
-            (Self::Open(_), E::Cancelled(_)) => Self::Closed(Closed::Cancelled),
+            (Self::Open(_), E::Rejected(_)) => Self::Closed(ClosedProposal::Rejected),
+            (Self::Open(_), E::Cancelled(_)) => Self::Closed(ClosedProposal::Cancelled),
             (Self::Open(_) | Self::QuorumReached(_), E::Expired(_)) => {
-                Self::Closed(Closed::Expired)
+                Self::Closed(ClosedProposal::Expired)
             }
-            (Self::QuorumReached(_), E::Vetoed(_)) => Self::Closed(Closed::Vetoed),
-            (Self::QuorumReached(_), E::Fulfilled(_)) => Self::Closed(Closed::Fulfilled),
-            (Self::Open(_) | Self::QuorumReached(_), E::Voided(_)) => Self::Closed(Closed::Voided),
+            (Self::QuorumReached(_), E::Vetoed(_)) => Self::Closed(ClosedProposal::Vetoed),
+            (Self::QuorumReached(_), E::Fulfilled(_)) => Self::Closed(ClosedProposal::Fulfilled),
+            (Self::Open(_) | Self::QuorumReached(_), E::Voided(_)) => Self::Closed(ClosedProposal::Voided),
             (_, event) => {
                 return Err(Corrupt { aggregate: Self::KIND, state: name, event: event.kind() });
             }

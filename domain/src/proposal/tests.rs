@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
-    approval_key::{ApprovalKey, Evidence},
+    approval_key::{ApprovalKey, VoteEvidence},
     charter::{CharterInForce, Governance, Person, Role, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
@@ -51,7 +51,7 @@ fn key(n: u128) -> SigningKey {
 }
 
 /// An answer that its approver signed, because there is no other way to create one.
-fn signed(opened: &Opened, n: u128, answer: Answer) -> Verified {
+fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
     let public = Bytes(key(n).verifying_key().to_bytes().to_vec());
     let approver = Person {
         id: person(n),
@@ -108,7 +108,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> Verified {
     let state = crate::State { charter, ..crate::State::default() };
     let text = statement::approval(&state, &place, &answers, answer, person(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());
-    let evidence = Evidence::Signature { signature };
+    let evidence = VoteEvidence::Signature { signature };
     let signed = SignedAnswer { answer, approver: person(n), key: public, evidence };
     statement::verify_answer(&state, &place, &answers, &signed).expect("a signature")
 }

@@ -79,8 +79,8 @@ pub enum DifferenceKind {
 pub struct Reconciliation {
     open: BTreeMap<DifferenceId, Difference>,
     /// The records that the open differences are about, so that not every comparison searches them.
-    about: BTreeSet<About>,
-    /// The last explained difference of each record, by [`About`] as text. While the gap stays the same, it
+    about: BTreeSet<ReconciledRecord>,
+    /// The last explained difference of each record, by [`ReconciledRecord`] as text. While the gap stays the same, it
     /// isn't recorded again.
     explained: BTreeMap<String, (DifferenceId, Gap)>,
     /// Ids of closed differences, because an id is never used again.
@@ -99,7 +99,7 @@ pub struct Difference {
 
 /// The record that disagrees with the log, whatever the numbers are.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum About {
+pub enum ReconciledRecord {
     Balance(WalletId, Asset),
     Counter(Label),
 }
@@ -124,10 +124,10 @@ pub enum Command {
 }
 
 impl DifferenceKind {
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> ReconciledRecord {
         match self {
-            Self::Balance { wallet, asset, .. } => About::Balance(*wallet, *asset),
-            Self::ReadModel { counter, .. } => About::Counter(counter.clone()),
+            Self::Balance { wallet, asset, .. } => ReconciledRecord::Balance(*wallet, *asset),
+            Self::ReadModel { counter, .. } => ReconciledRecord::Counter(counter.clone()),
         }
     }
 
@@ -151,7 +151,7 @@ impl Gap {
     }
 }
 
-impl std::fmt::Display for About {
+impl std::fmt::Display for ReconciledRecord {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Balance(id, asset) => write!(f, "{asset} in wallet {id}"),
@@ -178,10 +178,10 @@ impl Reconciliation {
         let gap = kind.gap();
         let is_covered = match (&about, gap) {
             (_, Gap::None) => true,
-            (About::Balance(wallet, asset), Gap::Less(missing)) => {
+            (ReconciledRecord::Balance(wallet, asset), Gap::Less(missing)) => {
                 self.shortfall(*wallet, *asset) >= Some(missing)
             }
-            (About::Balance(..) | About::Counter(_), _) => self.about.contains(&about),
+            (ReconciledRecord::Balance(..) | ReconciledRecord::Counter(_), _) => self.about.contains(&about),
         };
         let explained = self.explained.get(&about.to_string());
         !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
@@ -195,7 +195,7 @@ impl Reconciliation {
 
     /// The largest open shortfall of an asset in a wallet, in base units.
     fn shortfall(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
-        let about = About::Balance(wallet, asset);
+        let about = ReconciledRecord::Balance(wallet, asset);
         // `self.about` nearly always lacks it, and then no difference is searched.
         if !self.about.contains(&about) {
             return None;
@@ -215,7 +215,7 @@ impl Reconciliation {
     /// Whether a deposit at this height must wait until people have decided about an open difference, which says that the
     /// chain had more than the log.
     pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
-        let about = About::Balance(wallet, asset);
+        let about = ReconciledRecord::Balance(wallet, asset);
         let is_more = |open: &Difference| match &open.kind {
             DifferenceKind::Balance { block, .. } => {
                 open.kind.about() == about

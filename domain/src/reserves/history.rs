@@ -2,7 +2,7 @@
 //! made and checked from that, so auditors get the same as the institution.
 
 use super::{Claims, ReservesEvent};
-use crate::{Digest, Event, Recorded, State, Timestamp};
+use crate::{Digest, Event, RecordedEntry, State, Timestamp};
 use strongroom_eventlog::{Frontier, reserves::EpochFacts};
 
 /// Follows a log from its first entry, to find the claims of the last epoch.
@@ -17,7 +17,7 @@ pub struct EpochClaims {
 
 impl EpochClaims {
     /// Takes the next entry. `state` is the log either always before or always after the entry.
-    pub fn note(&mut self, state: &State, recorded: &Recorded) {
+    pub fn note(&mut self, state: &State, recorded: &RecordedEntry) {
         // Only the log's size and root are needed, so completed subtrees aren't kept.
         self.log.push(recorded.head.leaf, |_level, _index, _hash| ());
         for (_, event) in &recorded.events {

@@ -15,7 +15,7 @@ pub use history::EpochClaims;
 
 use crate::{
     AccountId, Aggregate, Amount, Asset, Corrupt, Digest, Network, PersonId, Position, ProposalId,
-    Refusal, ErrorCode, Sums, Timestamp, Tokens, WalletId,
+    Refusal, ErrorCode, AssetAmounts, Timestamp, Tokens, WalletId,
     account::ActiveAccount,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
@@ -51,7 +51,7 @@ pub struct Epoch {
     pub position: Position,
     /// What all clients together were owed when the epoch was opened. Contains only assets that are owed to
     /// anybody.
-    pub owed: Sums,
+    pub owed: AssetAmounts,
     /// The tokens that the policy admitted when the epoch was opened.
     pub tokens: Tokens,
     /// What accounts had when the epoch was opened, if that has changed since. `None` for those that
@@ -154,7 +154,7 @@ impl Reserves {
 
     /// Returns what all clients together are owed now of each asset. On overflow this is the highest
     /// amount. Contains only assets that are owed to anybody.
-    pub fn owed(&self) -> Sums {
+    pub fn owed(&self) -> AssetAmounts {
         self.owed.iter().map(|(asset, sum)| (*asset, sum.amount())).collect()
     }
 

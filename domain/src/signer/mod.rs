@@ -16,7 +16,7 @@ mod program;
 mod tests;
 mod visit;
 
-pub use program::{MAX_REPORT_AGE_S, ProgramReport, Running};
+pub use program::{MAX_REPORT_AGE_S, ProgramReport, SignerBuild};
 pub use visit::CUSTODIANS;
 
 events! {
@@ -26,7 +26,7 @@ events! {
     pub struct Enrolled = "signer.enrolled" {
         /// What its card says that it runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub running: Option<Running>,
+        pub running: Option<SignerBuild>,
         /// Ed25519.
         pub identity_key: Bytes,
         /// It has no network, so custodians carry the log to it.
@@ -68,7 +68,7 @@ events! {
         /// The number on the sealed bag with the signer's seed words, as the custodians read it.
         pub seal: Label,
         /// What the signer ran at this visit.
-        pub running: Running,
+        pub running: SignerBuild,
         /// What the signer did by itself, as if the server had ordered it.
         pub answers: Vec<(SignerRequest, SignerResponse)>,
         /// Ed25519 of the signer's identity key over [`crate::statement::visit`].
@@ -79,10 +79,10 @@ events! {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Signer {
     /// Whether the server reaches it, as the server says.
-    pub reach: Reach,
+    pub reach: Reachability,
     /// What it runs, by its last report or visit, or else by its card. `None` if it has never said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub running: Option<Running>,
+    pub running: Option<SignerBuild>,
     /// The time of its newest recorded report, by its own clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_at: Option<Timestamp>,
@@ -104,7 +104,7 @@ pub struct Signer {
 
 /// Whether the server reaches a signer.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Reach {
+pub enum Reachability {
     /// Not in the charter.
     #[default]
     Unknown,
@@ -135,16 +135,16 @@ impl Signer {
             return "quarantined";
         }
         match self.reach {
-            Reach::Unknown => "unknown",
-            Reach::Enrolled => "enrolled",
-            Reach::Active => "active",
-            Reach::Unreachable => "unreachable",
+            Reachability::Unknown => "unknown",
+            Reachability::Enrolled => "enrolled",
+            Reachability::Active => "active",
+            Reachability::Unreachable => "unreachable",
         }
     }
 
     fn record_report(&self, report: ProgramReport) -> Result<Vec<SignerEvent>, Refusal> {
         let is_same = self.running.as_ref() == Some(&report.running);
-        if is_same && self.reach == Reach::Active {
+        if is_same && self.reach == Reachability::Active {
             return Ok(Vec::new());
         }
         // Otherwise a stolen server could undo an update with a report from just before it.
@@ -179,8 +179,8 @@ impl Aggregate for Signer {
 
     fn decide(&self, command: Command) -> Result<Vec<SignerEvent>, Refusal> {
         match (self.reach, command) {
-            (Reach::Unknown, Command::Enrol(enrolled)) => Ok(vec![enrolled.into()]),
-            (Reach::Unknown, _) | (_, Command::Enrol(_)) => {
+            (Reachability::Unknown, Command::Enrol(enrolled)) => Ok(vec![enrolled.into()]),
+            (Reachability::Unknown, _) | (_, Command::Enrol(_)) => {
                 ErrorCode::SignerState.refuse(format!("the signer is {}", self.name()))
             }
             (_, Command::Quarantine(quarantined)) => {
@@ -196,11 +196,11 @@ impl Aggregate for Signer {
             (_, Command::Release(_)) => ErrorCode::SignerState.refuse("the signer is not quarantined"),
             (_, Command::Visit(visited)) => self.record_visit(visited),
             (_, Command::Reach(report)) => self.record_report(report),
-            (Reach::Enrolled | Reach::Active, Command::Lose { reason }) => {
+            (Reachability::Enrolled | Reachability::Active, Command::Lose { reason }) => {
                 Ok(vec![Lost { reason }.into()])
             }
             // Nothing has changed.
-            (Reach::Unreachable, Command::Lose { .. }) => Ok(Vec::new()),
+            (Reachability::Unreachable, Command::Lose { .. }) => Ok(Vec::new()),
         }
     }
 
@@ -208,17 +208,17 @@ impl Aggregate for Signer {
         use SignerEvent as E;
         let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
         match (self.reach, event) {
-            (Reach::Unknown, E::Enrolled(enrolled)) => {
-                self.reach = Reach::Enrolled;
+            (Reachability::Unknown, E::Enrolled(enrolled)) => {
+                self.reach = Reachability::Enrolled;
                 self.running.clone_from(&enrolled.running);
             }
-            (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Reached(reached)) => {
-                self.reach = Reach::Active;
+            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Reached(reached)) => {
+                self.reach = Reachability::Active;
                 self.running = Some(reached.report.running.clone());
                 self.reported_at = self.reported_at.max(Some(reached.report.at));
             }
-            (Reach::Enrolled | Reach::Active, E::Lost(_)) => self.reach = Reach::Unreachable,
-            (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Quarantined(quarantined))
+            (Reachability::Enrolled | Reachability::Active, E::Lost(_)) => self.reach = Reachability::Unreachable,
+            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Quarantined(quarantined))
                 if self.quarantine.is_none() =>
             {
                 self.quarantine = Some(quarantined.clone());
@@ -227,7 +227,7 @@ impl Aggregate for Signer {
                 self.quarantine = None;
                 self.is_pardoned = self.visit.is_some();
             }
-            (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Visited(visited)) => {
+            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Visited(visited)) => {
                 let before = self.visit.replace(visited.clone()).map(|before| before.seal);
                 self.seal_before = before.filter(|before| *before != visited.seal);
                 self.running = Some(visited.running.clone());

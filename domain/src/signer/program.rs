@@ -13,7 +13,7 @@ const MAX_ENCLAVE_PROOF_BYTES: usize = 16 * 1024;
 /// A signer's program and HSM.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Running {
+pub struct SignerBuild {
     /// SHA-256 of the running executable.
     pub program: Digest,
     /// Maker, model and firmware of its HSM, as PKCS#11 reports them.
@@ -25,7 +25,7 @@ pub struct Running {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProgramReport {
-    pub running: Running,
+    pub running: SignerBuild,
     /// An enclave's proof, which contains the SHA-256 of [`crate::statement::program`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enclave: Option<Bytes>,

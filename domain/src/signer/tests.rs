@@ -8,7 +8,7 @@ fn enrolled() -> Enrolled {
 }
 
 fn report() -> ProgramReport {
-    let running = Running { program: Digest([3; 32]), hsm: None };
+    let running = SignerBuild { program: Digest([3; 32]), hsm: None };
     ProgramReport { running, enclave: None, at: Timestamp::default(), signature: Bytes::default() }
 }
 

@@ -6,7 +6,7 @@ use crate::{
     approval_key::ApprovalKey,
     charter::{CharterInForce, Cosignatures, Enrolment, Governance, Person, WitnessAlgorithm},
     policy::Requirement,
-    signer::Running,
+    signer::SignerBuild,
 };
 
 pub(crate) fn describe_person(person: &Person) -> Message {
@@ -32,8 +32,8 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
     }
 }
 
-pub(crate) fn describe_running(running: &Running) -> Phrase {
-    let Running { program, hsm } = running;
+pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
+    let SignerBuild { program, hsm } = running;
     phrase!("SHA-256 {}{}", program, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
 }
 

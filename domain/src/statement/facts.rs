@@ -3,8 +3,8 @@
 use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
-    charter::Signed,
-    clearance::{About, Answered, Author, Party, Proof},
+    charter::ServiceAccountSignature,
+    clearance::{ScreeningSubject, Answered, ScreeningAuthor, Party, AddressOwnershipProof},
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
     observation::ChainFact,
@@ -39,10 +39,10 @@ pub fn evidence(log: LogId, report: Digest) -> String {
 pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
     let Answered { about, check, answer, record, proof, author } = answered;
     let proof = proof.as_ref().map(|proof| match proof {
-        Proof::Message { at, nonce, signature } => {
+        AddressOwnershipProof::Message { at, nonce, signature } => {
             phrase!("message {} of {}, signed {}", nonce, at, Phrase::quoted(signature))
         }
-        Proof::Payment { at, deposit } => phrase!("test payment {} of {}", deposit, at),
+        AddressOwnershipProof::Payment { at, deposit } => phrase!("test payment {} of {}", deposit, at),
     });
     let mut message = Message::titled("Strongroom clearance, version 1")
         .field("About:", about)
@@ -52,31 +52,31 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
         .fields("Waits for:", answer.party().map(Party::name))
         .fields("Record:", record)
         .fields("Proof:", proof);
-    if let Author::Server { until, signed } = author {
+    if let ScreeningAuthor::Server { until, signed } = author {
         message = message.and(signed_by(signed)).field("Counts until:", until);
     }
     message.field("Log:", log).to_string()
 }
 
-fn signed_by(Signed { machine, at, signature: _ }: &Signed) -> Message {
+fn signed_by(ServiceAccountSignature { machine, at, signature: _ }: &ServiceAccountSignature) -> Message {
     Message::default().field("By machine:", machine).field("At:", at)
 }
 
 /// What the log says about a payment, besides its id. Otherwise a hostile server could show the compliance server a
 /// harmless payment in a log of its own, and use the answer for another one with the same id.
-fn payment(state: &State, about: &About) -> Option<Message> {
+fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
         state.active_account(account).ok().map(|claim| claim.client).phrase().or("unknown")
     };
     let message = match about {
-        About::Transfer(id) => {
+        ScreeningSubject::Transfer(id) => {
             let intent = &state.transfer(*id).request()?.intent;
             Message::default()
                 .field("Pays:", phrase!("{} units of {}", intent.amount, intent.asset))
                 .field("To:", &intent.destination)
                 .field("For client:", client(intent.account))
         }
-        About::Deposit(id) => {
+        ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen()?;
             Message::default()
                 .field("Arrived:", phrase!("{} units of {}", seen.amount, seen.asset))
@@ -85,7 +85,7 @@ fn payment(state: &State, about: &About) -> Option<Message> {
                 .field("From:", seen.senders.as_ref().map(count_and_hash).phrase().or("unknown"))
                 .field("For client:", client(seen.account))
         }
-        About::Address { .. } => return None,
+        ScreeningSubject::Address { .. } => return None,
     };
     Some(message)
 }
@@ -98,7 +98,7 @@ fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
 
 /// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it
 /// ([`crate::fact_content`]).
-pub fn observation(log: LogId, signed: &Signed, contents: &BTreeMap<ChainFact, Digest>) -> String {
+pub fn observation(log: LogId, signed: &ServiceAccountSignature, contents: &BTreeMap<ChainFact, Digest>) -> String {
     Message::titled("Strongroom observation, version 1")
         .line("My own nodes show that")
         .lines(contents.iter().map(|(fact, content)| phrase!("- {} (SHA-256 {})", fact, content)))
@@ -152,8 +152,8 @@ pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
         ClientStatus::Closed { since } => message.field("Left at:", since),
     };
     let author = match author {
-        clients::Author::Server(signed) => signed_by(signed),
-        clients::Author::Officers { .. } | clients::Author::Officer(_) => Message::default(),
+        clients::ClientStatusAuthor::Server(signed) => signed_by(signed),
+        clients::ClientStatusAuthor::Officers { .. } | clients::ClientStatusAuthor::Officer(_) => Message::default(),
     };
     message.fields("Record:", record).and(author).field("Log:", log).to_string()
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Digest, PersonId,
-    charter::{CharterInForce, CharterText, Enrolment, Link, Resumption},
+    charter::{CharterInForce, CharterText, Enrolment, SignerConnectivity, Resumption},
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
@@ -37,8 +37,8 @@ pub fn founding(charter: &CharterText) -> String {
 fn describe_signer(signer: &Enrolment) -> Message {
     let Enrolment { id, identity_key, sealing_key, link, label, running } = signer;
     let link = match link {
-        Link::Connected { witness_key } => phrase!("  witness {}", witness_key),
-        Link::Offline => phrase!("  offline"),
+        SignerConnectivity::Connected { witness_key } => phrase!("  witness {}", witness_key),
+        SignerConnectivity::Offline => phrase!("  offline"),
     };
     Message::default()
         .line(phrase!("signer {}", id))

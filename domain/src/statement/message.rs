@@ -10,10 +10,10 @@ use crate::{
     Digest, FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId,
     SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     call::Function,
-    clearance::{About, Check},
+    clearance::{ScreeningSubject, ScreeningCheck},
     freeze::FreezeScope,
     observation::ChainFact,
-    policy::{Kind, Label, Requirement},
+    policy::{EffectKind, Label, Requirement},
     wallet::OutPoint,
 };
 use std::fmt;
@@ -256,7 +256,7 @@ impl MessageValue for Requirement {
     }
 }
 
-impl MessageValue for Check {
+impl MessageValue for ScreeningCheck {
     fn phrase(&self) -> Phrase {
         Phrase::untrusted(&self.to_string())
     }
@@ -289,7 +289,7 @@ macro_rules! validated {
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
     AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId, ProposalId, SignerId, SubjectId,
-    TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, Kind, About, ChainFact, FreezeScope,
+    TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, ChainFact, FreezeScope,
 }
 
 #[cfg(test)]

@@ -26,8 +26,8 @@ pub use together::{ListedProposal, approval_together};
 
 use crate::{
     Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, ErrorCode, State, Tokens,
-    approval_key::Evidence,
-    labels::{Labelled, Labels},
+    approval_key::VoteEvidence,
+    labels::{LabelTarget, Labels},
     proposal::Answers,
 };
 use ed25519_dalek::{Signature, VerifyingKey};
@@ -46,19 +46,19 @@ pub struct SignedAnswer {
     pub approver: PersonId,
     /// The approver's public key.
     pub key: Bytes,
-    pub evidence: Evidence,
+    pub evidence: VoteEvidence,
 }
 
 /// An answer whose signature was verified, over the proposal's statement and with a key that the
 /// charter lists for this person. Only this module creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Verified {
+pub struct VerifiedVote {
     signed: SignedAnswer,
     is_program: bool,
     is_together: bool,
 }
 
-impl Verified {
+impl VerifiedVote {
     /// Whether the statement was about several proposals.
     pub(crate) const fn is_together(&self) -> bool {
         self.is_together
@@ -114,7 +114,7 @@ pub fn verify_answer(
     context: &ProposalContext,
     answers: &Answers,
     signed: &SignedAnswer,
-) -> Result<Verified, Refusal> {
+) -> Result<VerifiedVote, Refusal> {
     let text = approval(state, context, answers, signed.answer, signed.approver);
     verify_statement(state, &text, signed)
 }
@@ -124,11 +124,11 @@ pub(crate) fn verify_together(
     state: &State,
     text: &str,
     signed: &SignedAnswer,
-) -> Result<Verified, Refusal> {
-    Ok(Verified { is_together: true, ..verify_statement(state, text, signed)? })
+) -> Result<VerifiedVote, Refusal> {
+    Ok(VerifiedVote { is_together: true, ..verify_statement(state, text, signed)? })
 }
 
-fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<Verified, Refusal> {
+fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<VerifiedVote, Refusal> {
     let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
     let person =
         state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;
@@ -140,7 +140,7 @@ fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<
         let reason = "this key did not sign this answer to the proposal's present statement";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
-    Ok(Verified { signed: signed.clone(), is_program: person.program, is_together: false })
+    Ok(VerifiedVote { signed: signed.clone(), is_program: person.program, is_together: false })
 }
 
 /// What things were called when a proposal was opened.
@@ -153,12 +153,12 @@ pub(crate) struct Names<'a> {
 
 impl Names<'_> {
     /// The id, and then the label. The id comes first, because a label can contain any words.
-    pub(crate) fn id(self, what: Labelled) -> Phrase {
+    pub(crate) fn id(self, what: LabelTarget) -> Phrase {
         phrase!("{}{}", what.id(), self.label(what))
     }
 
     /// The label as an addition to the id, if there is one.
-    pub(crate) fn label(self, what: Labelled) -> Option<Phrase> {
+    pub(crate) fn label(self, what: LabelTarget) -> Option<Phrase> {
         self.labels.after(self.last, what).map(|label| phrase!(", known as {}", label))
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     Bytes, Digest, KeyId, LogId, PersonId, SignerId, Timestamp, TransferId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
-    signer::{Running, Visited},
+    signer::{SignerBuild, Visited},
 };
 
 /// What a signer signs when it abstains from a transfer: it has signed no payment of it, and its
@@ -104,7 +104,7 @@ pub fn visit(log: LogId, visited: &Visited) -> String {
 }
 
 /// What a connected signer signs to say what it runs.
-pub fn program(log: LogId, signer: SignerId, running: &Running, at: Timestamp) -> String {
+pub fn program(log: LogId, signer: SignerId, running: &SignerBuild, at: Timestamp) -> String {
     Message::titled("Strongroom program report, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
@@ -113,8 +113,8 @@ pub fn program(log: LogId, signer: SignerId, running: &Running, at: Timestamp) -
         .to_string()
 }
 
-fn running_lines(running: &Running) -> Message {
-    let Running { program, hsm } = running;
+fn running_lines(running: &SignerBuild) -> Message {
+    let SignerBuild { program, hsm } = running;
     Message::default()
         .line(phrase!("Program: SHA-256 {}", program))
         .lines(hsm.iter().map(|hsm| phrase!("HSM: {}", hsm)))

@@ -7,7 +7,7 @@ use super::{
     phrase, quantity,
 };
 use crate::{
-    PersonId, State, Sums,
+    PersonId, State, AssetAmounts,
     proposal::{Opened, Subject},
 };
 
@@ -97,10 +97,10 @@ fn shared_lines(descriptions: &[Message]) -> Vec<&Phrase> {
 
 /// Returns a line for each asset that is paid, that fees can cost, and that is booked.
 fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
-    let mut paid = Sums::new();
-    let mut fees = Sums::new();
-    let mut booked = Sums::new();
-    let add = |sums: &mut Sums, asset, amount| {
+    let mut paid = AssetAmounts::new();
+    let mut fees = AssetAmounts::new();
+    let mut booked = AssetAmounts::new();
+    let add = |sums: &mut AssetAmounts, asset, amount| {
         let sum = sums.entry(asset).or_default();
         *sum = sum.saturating_add(amount);
     };

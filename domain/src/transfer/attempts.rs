@@ -8,7 +8,7 @@
 use super::{
     Abandoned, AttemptAuthorised, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
     Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
-    Superseded, Transfer, TransferEvent, TransferRequest,
+    SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{Amount, Bytes, ProposalId, Refusal, ErrorCode, Txid, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ pub struct Attempts {
     /// Attempts with other transactions that the log doesn't have complete. Whoever received one
     /// may have completed it without the server.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub superseded: BTreeMap<u32, Superseded>,
+    pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
     pub abandoned_by: Option<ProposalId>,
     /// The block that contained the payment, if a reorganisation undid it after it was confirmed.
@@ -82,7 +82,7 @@ impl Attempts {
         let mut superseded = self.superseded;
         // Whoever received the earlier transaction may still complete it, so it isn't forgotten.
         if !is_same_transaction && self.signed.is_none() {
-            let before = Superseded { returns: self.returns, authorised: self.current };
+            let before = SupersededAttempt { returns: self.returns, authorised: self.current };
             superseded.insert(before.authorised.attempt, before);
         }
         let refused = if is_same_transaction { self.refused } else { BTreeSet::new() };

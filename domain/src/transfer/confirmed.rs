@@ -4,7 +4,7 @@
 use super::{Attempts, Confirmed, Reorganised, Transfer};
 use crate::{
     AccountId, Amount,
-    wallet::{OutPoint, Spent},
+    wallet::{OutPoint, SpentFunds},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub struct ConfirmedPayment {
     pub attempts: Attempts,
     pub confirmed: Confirmed,
     /// What the wallet had reserved for it. `None` if only the transfer's own events were read.
-    pub spent: Option<Spent>,
+    pub spent: Option<SpentFunds>,
     /// What each account had reserved for it.
     pub holds: BTreeMap<AccountId, Amount>,
     /// The UTXOs that the confirmation added to the paying wallet.
@@ -43,7 +43,7 @@ impl Transfer {
     /// Records what the wallet and the accounts had reserved for a confirmed payment.
     pub(crate) fn record_spent(
         &mut self,
-        spent: Option<Spent>,
+        spent: Option<SpentFunds>,
         holds: BTreeMap<AccountId, Amount>,
     ) {
         if let Self::Confirmed(payment) = self {

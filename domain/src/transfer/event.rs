@@ -1,6 +1,6 @@
 //! The events of a transfer.
 
-use super::{BatchPayout, Move};
+use super::{BatchPayout, InternalTransfer};
 use crate::{
     Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, ErrorCode, SignerId, Timestamp,
     TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
@@ -34,7 +34,7 @@ events! {
         /// How much moves, and to which address. `account` belongs to the institution, and pays the
         /// fee. If the amount includes the fee, less arrives.
         pub intent: Intent,
-        pub internal: Move,
+        pub internal: InternalTransfer,
     }
 
     /// The server joins approved transfers, so that one transaction pays them.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// An attempt that another one followed before it was signed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Superseded {
+pub struct SupersededAttempt {
     /// `None` for a payment.
     pub returns: Option<ReturnPurpose>,
     pub authorised: AttemptAuthorised,

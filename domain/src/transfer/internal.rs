@@ -8,7 +8,7 @@
 
 use super::{MoveRequested, TransferRequest};
 use crate::{
-    AddressPath, ProposalId, Refusal, Sums, TransferId, WalletId,
+    AddressPath, ProposalId, Refusal, AssetAmounts, TransferId, WalletId,
     wallet::{OutPoint, Wallet, paid_successor},
 };
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// Where an internal move goes, and who allows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Move {
+pub struct InternalTransfer {
     /// The wallet's address that pays, on networks with accounts.
     pub from: AddressPath,
     /// The wallet that has the destination: the same one, its successor, a colder one, or one that is
@@ -33,7 +33,7 @@ pub struct Move {
     pub allows: Option<TransferId>,
 }
 
-impl Move {
+impl InternalTransfer {
     pub(super) const fn refill(to: WalletId) -> Self {
         Self { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None }
     }
@@ -47,7 +47,7 @@ impl From<&MoveRequested> for TransferRequest {
 }
 
 impl TransferRequest {
-    /// See [`Move::allows`].
+    /// See [`InternalTransfer::allows`].
     pub fn allows(&self) -> Option<TransferId> {
         self.internal.as_ref()?.allows
     }
@@ -96,7 +96,7 @@ impl TransferRequest {
 
     /// What accounts reserve. For an internal move that is only the fee, because the moved funds
     /// belong to no account.
-    pub fn held(&self) -> Result<Sums, Refusal> {
+    pub fn held(&self) -> Result<AssetAmounts, Refusal> {
         match self.internal {
             None => self.intent.set_aside(),
             Some(_) => Ok(self.intent.fee_alone()),

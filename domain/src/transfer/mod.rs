@@ -20,8 +20,8 @@ pub use batch::{BatchPayout, BatchRole, MAX_MEMBERS};
 pub use command::Command;
 pub use confirmed::ConfirmedPayment;
 pub use event::*;
-pub use found::Superseded;
-pub use internal::Move;
+pub use found::SupersededAttempt;
+pub use internal::InternalTransfer;
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
@@ -52,12 +52,12 @@ pub enum Transfer {
     Broadcast(Box<Attempts>),
     /// The payment is final on its chain, but a reorganisation can still undo it.
     Confirmed(Box<ConfirmedPayment>),
-    Closed(Closed),
+    Closed(ClosedTransfer),
 }
 
 /// How a transfer ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Closed {
+pub enum ClosedTransfer {
     /// The policy or compliance refused it.
     Refused,
     /// Its quorum rejected it.
@@ -88,14 +88,14 @@ impl Transfer {
             Self::Signing(_) => "signing",
             Self::Signed(_) => "signed",
             Self::Broadcast(_) => "broadcast",
-            Self::Closed(Closed::Refused) => "refused",
-            Self::Closed(Closed::Rejected) => "rejected",
-            Self::Closed(Closed::Cancelled) => "cancelled",
-            Self::Closed(Closed::Expired) => "expired",
-            Self::Closed(Closed::Failed | Closed::Unpaid) => "failed",
-            Self::Confirmed(_) | Self::Closed(Closed::Confirmed) => "confirmed",
-            Self::Closed(Closed::Abandoned) => "abandoned",
-            Self::Closed(Closed::Stopped) => "stopped",
+            Self::Closed(ClosedTransfer::Refused) => "refused",
+            Self::Closed(ClosedTransfer::Rejected) => "rejected",
+            Self::Closed(ClosedTransfer::Cancelled) => "cancelled",
+            Self::Closed(ClosedTransfer::Expired) => "expired",
+            Self::Closed(ClosedTransfer::Failed | ClosedTransfer::Unpaid) => "failed",
+            Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed) => "confirmed",
+            Self::Closed(ClosedTransfer::Abandoned) => "abandoned",
+            Self::Closed(ClosedTransfer::Stopped) => "stopped",
         }
     }
 
@@ -142,12 +142,12 @@ impl Transfer {
         matches!(
             self,
             Self::Closed(
-                Closed::Refused
-                    | Closed::Rejected
-                    | Closed::Cancelled
-                    | Closed::Expired
-                    | Closed::Failed
-                    | Closed::Stopped
+                ClosedTransfer::Refused
+                    | ClosedTransfer::Rejected
+                    | ClosedTransfer::Cancelled
+                    | ClosedTransfer::Expired
+                    | ClosedTransfer::Failed
+                    | ClosedTransfer::Stopped
             )
         )
     }
@@ -164,7 +164,7 @@ impl Transfer {
     }
 
     pub const fn is_confirmed(&self) -> bool {
-        matches!(self, Self::Confirmed(_) | Self::Closed(Closed::Confirmed))
+        matches!(self, Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed))
     }
 
     /// Refuses because the transfer's state doesn't allow the command.
@@ -207,7 +207,7 @@ impl Transfer {
             (Self::Confirmed(payment), E::Reorganised(reorganised)) => {
                 Self::Broadcast(Box::new(payment.undone_by(reorganised)))
             }
-            (Self::Confirmed(_), E::Settled(_)) => Self::Closed(Closed::Confirmed),
+            (Self::Confirmed(_), E::Settled(_)) => Self::Closed(ClosedTransfer::Confirmed),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
 
             // All other states are before the first attempt.
@@ -216,7 +216,7 @@ impl Transfer {
                 request.approved_at = Some(time);
                 Self::Approved(request)
             }
-            (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(Closed::Rejected),
+            (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(ClosedTransfer::Rejected),
             (Self::Approved(mut request), E::FeeCapRaised(raised)) => {
                 request.intent.fee_cap = raised.fee_cap;
                 Self::Approved(request)
@@ -228,11 +228,11 @@ impl Transfer {
             (Self::Approved(request), E::AttemptAuthorised(current)) => {
                 Self::Signing(Box::new(Attempts::first(*request, current.clone())))
             }
-            (Self::Approved(_), E::Failed(_)) => Self::Closed(Closed::Failed),
-            (_, E::Refused(_)) => Self::Closed(Closed::Refused),
-            (_, E::Cancelled(_)) => Self::Closed(Closed::Cancelled),
-            (_, E::Expired(_)) => Self::Closed(Closed::Expired),
-            (_, E::Stopped(_)) => Self::Closed(Closed::Stopped),
+            (Self::Approved(_), E::Failed(_)) => Self::Closed(ClosedTransfer::Failed),
+            (_, E::Refused(_)) => Self::Closed(ClosedTransfer::Refused),
+            (_, E::Cancelled(_)) => Self::Closed(ClosedTransfer::Cancelled),
+            (_, E::Expired(_)) => Self::Closed(ClosedTransfer::Expired),
+            (_, E::Stopped(_)) => Self::Closed(ClosedTransfer::Stopped),
             (_, _) => return None,
         })
     }
@@ -269,12 +269,12 @@ impl Transfer {
                 let batch_role = BatchRole::Returned;
                 Self::Approved(Box::new(TransferRequest { batch_role, ..attempts.request }))
             }
-            (_, E::Abandoned(_)) => Self::Closed(Closed::Abandoned),
+            (_, E::Abandoned(_)) => Self::Closed(ClosedTransfer::Abandoned),
             // All signers that an attempt named have abstained.
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {
-                Self::Closed(Closed::Failed)
+                Self::Closed(ClosedTransfer::Failed)
             }
-            (_, E::Failed(_) | E::Lapsed(_)) => Self::Closed(Closed::Unpaid),
+            (_, E::Failed(_) | E::Lapsed(_)) => Self::Closed(ClosedTransfer::Unpaid),
             (_, _) => return None,
         })
     }

@@ -2,7 +2,7 @@
 //! payment is refused because of it.
 
 use crate::{
-    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy, proposal::Unusual,
+    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy, proposal::TransferAnomaly,
     state::packed,
 };
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ impl PaidDestinations {
         intent: &Intent,
         since: Option<Timestamp>,
         at: Timestamp,
-    ) -> Vec<Unusual> {
+    ) -> Vec<TransferAnomaly> {
         let largest_by_asset = self
             .largest
             .get(&intent.network())
@@ -57,19 +57,19 @@ impl PaidDestinations {
         let mut unusual = Vec::new();
         match largest_by_asset {
             None if self.unlisted.contains(&fingerprint(intent)) => {
-                unusual.push(Unusual::UnknownAmounts);
+                unusual.push(TransferAnomaly::UnknownAmounts);
             }
-            None => unusual.push(Unusual::FirstPayment),
+            None => unusual.push(TransferAnomaly::FirstPayment),
             Some(largest_by_asset) => {
                 let so_far =
                     largest_by_asset.get(&intent.asset.without_item()).copied().unwrap_or_default();
                 if intent.amount > so_far {
-                    unusual.push(Unusual::LargestAmount { so_far });
+                    unusual.push(TransferAnomaly::LargestAmount { so_far });
                 }
             }
         }
         if let Some(since) = since.filter(|since| at < since.plus_seconds(NEW_DESTINATION_S)) {
-            unusual.push(Unusual::NewDestination { since });
+            unusual.push(TransferAnomaly::NewDestination { since });
         }
         unusual
     }

@@ -1,7 +1,7 @@
 //! The request of a transfer, and what has become of it since: its approval and its raised fee cap.
 
 use super::{
-    AttemptAuthorised, BatchRole, Cancelled, Move, Requested, TransferEvent, attempts::check_fee,
+    AttemptAuthorised, BatchRole, Cancelled, InternalTransfer, Requested, TransferEvent, attempts::check_fee,
 };
 use crate::{
     Amount, ClientId, Intent, PersonId, ProposalId, Refusal, ErrorCode, Timestamp, policy::Valuation,
@@ -30,7 +30,7 @@ pub struct TransferRequest {
     /// The fee cap that people first approved. The intent's may have been raised since.
     pub approved_fee_cap: Amount,
     /// Set for an internal move.
-    pub internal: Option<Move>,
+    pub internal: Option<InternalTransfer>,
     #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
     pub batch_role: BatchRole,
 }
@@ -67,7 +67,7 @@ impl TransferRequest {
             delay_s: requested.decision.delay_s,
             approved_at: None,
             approved_fee_cap: requested.intent.fee_cap,
-            internal: requested.refills.map(Move::refill),
+            internal: requested.refills.map(InternalTransfer::refill),
             batch_role: BatchRole::Alone,
         }
     }

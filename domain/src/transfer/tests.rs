@@ -5,7 +5,7 @@ use crate::{
     AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, PersonId, SignerId, TransferId,
     WalletId,
     deposit::BlockRef,
-    policy::{Kind, PolicyDecision, Quorum, Quorums, RuleVerdict},
+    policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
     tests::scenario::given,
 };
 use uuid::Uuid;
@@ -35,7 +35,7 @@ fn intent() -> Intent {
 /// A requested transfer, as the policy allows or refuses it.
 pub(super) fn requested_by_maker(intent: Intent, passed: bool) -> Requested {
     let rule = "known".to_owned().try_into().expect("a label");
-    let kind = Kind::Allowlist;
+    let kind = EffectKind::Allowlist;
     let inputs = [].into();
     let reason = "reason".to_owned();
     let group = (6..8).map(|n| PersonId(Uuid::from_u128(n))).collect();
@@ -122,7 +122,7 @@ fn a_transfer_that_the_policy_forbids_is_recorded_as_refused() {
     let over = given::<Transfer>([])
         .when(request(intent(), false))
         .then([requested(false), refused.into()]);
-    assert_eq!(over, Transfer::Closed(Closed::Refused));
+    assert_eq!(over, Transfer::Closed(ClosedTransfer::Refused));
     given::<Transfer>(life(1)).when(request(intent(), true)).then_refused(ErrorCode::IdTaken);
 }
 
@@ -248,5 +248,5 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
         assert_eq!(again.decide(command).map_err(|refusal| refusal.rule), Err(ErrorCode::TransferState));
     }
     let settled = given::<Transfer>(life(6)).when(Command::Settle).then([Settled {}.into()]);
-    assert_eq!(settled, Transfer::Closed(Closed::Confirmed));
+    assert_eq!(settled, Transfer::Closed(ClosedTransfer::Confirmed));
 }

@@ -3,7 +3,7 @@
 //! when it is certain that they existed.
 
 use super::{
-    CountedFor, KEEP_S, Requested, Tally, Usage,
+    CountedFor, KEEP_S, CountedRequest, Tally, Usage,
     hours::{first_hour, hour_of, window_start},
 };
 use crate::{Asset, Timestamp, TransferId};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct LateRequest {
-    requested: Requested,
+    requested: CountedRequest,
     position: u64,
     dated: Timestamp,
     /// Since when the request existed for certain.
@@ -21,14 +21,14 @@ struct LateRequest {
 
 /// The late requests, by their number among all requests that were counted.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Late {
+pub struct LateRequests {
     all: BTreeMap<u64, LateRequest>,
     numbers: BTreeMap<TransferId, u64>,
 }
 
 /// An entry as a signer saw it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Sight {
+pub struct SeenAt {
     pub position: u64,
     /// Its date in the log.
     pub dated: Timestamp,
@@ -36,11 +36,11 @@ pub struct Sight {
     pub from: Timestamp,
 }
 
-impl Late {
+impl LateRequests {
     /// Adds a request that was just counted. Ignores one that wasn't. Forgets those that no window
     /// needs at `now`.
-    pub fn note(&mut self, usage: &Usage, requested: Requested, sight: Sight, now: Timestamp) {
-        let Sight { position, dated, from } = sight;
+    pub fn note(&mut self, usage: &Usage, requested: CountedRequest, sight: SeenAt, now: Timestamp) {
+        let SeenAt { position, dated, from } = sight;
         while let Some(first) = self.all.first_entry() {
             if first.get().from.plus_seconds(KEEP_S) >= now {
                 break;
@@ -116,7 +116,7 @@ impl Late {
             .filter(move |request| hour_of(request.requested.time) < first && request.from > start)
             .filter(move |request| request.requested.counts_for(group))
             .map(|request| {
-                let Requested { asset, amount, value, .. } = request.requested;
+                let CountedRequest { asset, amount, value, .. } = request.requested;
                 (asset, Tally::one(amount, value))
             })
     }

@@ -13,20 +13,20 @@ fn until(last: u64, seconds: u64) -> impl Fn(u64) -> Option<Timestamp> {
 }
 
 /// Three requests whose dates are a day apart. All arrived at the same time, hours after the last date.
-fn three() -> (Usage, Late) {
+fn three() -> (Usage, LateRequests) {
     let mut usage = Usage::default();
-    let mut late = Late::default();
+    let mut late = LateRequests::default();
     for (n, dated) in [(1, 1_000), (2, 90_000), (3, 180_000)] {
         let request = requested(n, at(dated), 5);
         usage.count(request.clone());
-        let sight = Sight { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
+        let sight = SeenAt { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
         late.note(&usage, request, sight, at(200_000));
     }
     (usage, late)
 }
 
 /// How many transfers of the last day count for transfer `n`.
-fn day(usage: &Usage, late: &Late, n: u128, seconds: u64) -> u64 {
+fn day(usage: &Usage, late: &LateRequests, n: u128, seconds: u64) -> u64 {
     let now = at(seconds);
     let transfer = TransferId(id(n));
     let dated = usage.within(&CountedFor::All, now, 86_400, transfer);
@@ -37,7 +37,7 @@ fn day(usage: &Usage, late: &Late, n: u128, seconds: u64) -> u64 {
 #[test]
 fn late_requests_count_in_the_window_in_which_they_arrived() {
     let (usage, late) = three();
-    assert_eq!(day(&usage, &Late::default(), 3, 180_000), 0, "by the dates they are a day apart");
+    assert_eq!(day(&usage, &LateRequests::default(), 3, 180_000), 0, "by the dates they are a day apart");
     assert_eq!(late.from(TransferId(id(3))), Some(at(200_000)));
     assert_eq!(day(&usage, &late, 3, 200_000), 2);
     assert_eq!(day(&usage, &late, 2, 200_000), 1, "never what followed it");
@@ -81,13 +81,13 @@ fn a_request_that_came_to_nothing_does_not_count() {
 #[test]
 fn requests_that_no_window_needs_are_forgotten() {
     let mut usage = Usage::default();
-    let mut late = Late::default();
+    let mut late = LateRequests::default();
     for n in 1..=1_000_u32 {
         let dated = at(u64::from(n) * 86_400);
         let request = requested(n.into(), dated, 5);
         usage.count(request.clone());
         let from = dated.plus_seconds(3_600);
-        late.note(&usage, request, Sight { position: n.into(), dated, from }, from);
+        late.note(&usage, request, SeenAt { position: n.into(), dated, from }, from);
     }
     assert_eq!(late.len(), 93, "92 days of one a day, and the first of them");
 }

@@ -8,7 +8,7 @@ mod late;
 
 pub use hours::Tally;
 pub(crate) use hours::hour_of;
-pub use late::{Late, Sight};
+pub use late::{LateRequests, SeenAt};
 
 use crate::{
     Address, Amount, Asset, ClientId, Network, PersonId, Timestamp, TransferId, WalletId, as_list,
@@ -53,7 +53,7 @@ pub enum CountedFor {
 
 /// A request that the policy allowed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Requested {
+pub struct CountedRequest {
     pub transfer: TransferId,
     /// When it was requested.
     pub time: Timestamp,
@@ -68,7 +68,7 @@ pub struct Requested {
     pub value: Option<Amount>,
 }
 
-impl Requested {
+impl CountedRequest {
     /// Returns what an entry with this date requests.
     pub fn of(requested: &crate::transfer::Requested, time: Timestamp) -> Self {
         let crate::transfer::Requested { intent, maker, client, decision, .. } = requested;
@@ -169,8 +169,8 @@ impl Usage {
     }
 
     /// Counts a transfer. Must be called in the order of the log.
-    pub fn count(&mut self, requested: Requested) {
-        let Requested { transfer, asset, time, .. } = requested;
+    pub fn count(&mut self, requested: CountedRequest) {
+        let CountedRequest { transfer, asset, time, .. } = requested;
         let tally = Tally::one(requested.amount, requested.value);
         let hour = self.advance_to(time);
         self.counted = self.counted.saturating_add(1);

@@ -17,8 +17,8 @@ pub(super) fn at(seconds: u64) -> Timestamp {
     Timestamp::from_micros(seconds * 1_000_000)
 }
 
-pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> Requested {
-    Requested {
+pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedRequest {
+    CountedRequest {
         transfer: TransferId(id(n)),
         time,
         wallet: WalletId(id(1)),
@@ -51,11 +51,11 @@ fn an_hour_counts_as_long_as_a_part_of_it_is_in_the_window() {
 fn each_group_counts_only_its_own_transfers() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
-    usage.count(Requested { wallet: WalletId(id(4)), ..requested(2, at(101), 11) });
-    usage.count(Requested { client: ClientId(id(4)), ..requested(3, at(102), 13) });
-    usage.count(Requested { initiator: PersonId(id(4)), ..requested(4, at(103), 17) });
+    usage.count(CountedRequest { wallet: WalletId(id(4)), ..requested(2, at(101), 11) });
+    usage.count(CountedRequest { client: ClientId(id(4)), ..requested(3, at(102), 13) });
+    usage.count(CountedRequest { initiator: PersonId(id(4)), ..requested(4, at(103), 17) });
     let elsewhere = "rltc1qother".parse().expect("an address");
-    usage.count(Requested { destination: elsewhere, ..requested(5, at(104), 19) });
+    usage.count(CountedRequest { destination: elsewhere, ..requested(5, at(104), 19) });
     let place =
         CountedFor::Destination(Network::LITECOIN_REGTEST, "rltc1qexchange".parse().expect("one"));
     for (group, sum) in [
@@ -88,7 +88,7 @@ fn transfers_that_came_to_nothing_stop_counting() {
 fn only_transfers_before_a_counted_one_are_added_up() {
     let mut usage = Usage::default();
     for (n, asset) in [(1, ETH), (2, LTC), (3, ETH), (4, LTC)] {
-        usage.count(Requested { asset, ..requested(n, at(100), 1) });
+        usage.count(CountedRequest { asset, ..requested(n, at(100), 1) });
     }
     let sums: Vec<_> = usage
         .within(&CountedFor::All, at(100), HOUR, TransferId(id(3)))
@@ -101,7 +101,7 @@ fn only_transfers_before_a_counted_one_are_added_up() {
 fn transfers_without_a_price_are_added_up_separately() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
-    usage.count(Requested { value: Some(Amount::new(500)), ..requested(2, at(100), 11) });
+    usage.count(CountedRequest { value: Some(Amount::new(500)), ..requested(2, at(100), 11) });
     let sums: Vec<_> = usage.within(&CountedFor::All, at(100), HOUR, TransferId(id(9))).collect();
     let [(asset, tally)] = sums.as_slice() else { panic!("{sums:?}") };
     assert_eq!(*asset, LTC);
@@ -132,7 +132,7 @@ fn old_hours_are_forgotten_and_the_last_31_days_never() {
     let daily = 400;
     for day in 0..daily {
         let client = ClientId(id(u128::from(day)));
-        usage.count(Requested { client, ..requested(u128::from(day), at(day * DAY), 1) });
+        usage.count(CountedRequest { client, ..requested(u128::from(day), at(day * DAY), 1) });
         usage.settle(TransferId(id(u128::from(day))));
     }
     let last = at((daily - 1) * DAY);
@@ -183,7 +183,7 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Default)]
 struct Naive {
     /// Each request, and how many there were when it came to nothing.
-    all: Vec<(Requested, Option<usize>)>,
+    all: Vec<(CountedRequest, Option<usize>)>,
     over: std::collections::BTreeSet<usize>,
 }
 
@@ -196,7 +196,7 @@ impl Naive {
         nth: usize,
     ) -> BTreeMap<Asset, Tally> {
         let mine =
-            |r: &Requested| *group == CountedFor::All || *group == CountedFor::Wallet(r.wallet);
+            |r: &CountedRequest| *group == CountedFor::All || *group == CountedFor::Wallet(r.wallet);
         let own =
             self.all.get(nth).filter(|(request, _)| !self.over.contains(&nth) && mine(request));
         let own_hour = own.map(|(request, _)| hour_of(request.time));
@@ -225,7 +225,7 @@ proptest! {
                 Step::Count { after_s, wallet, asset, amount, value } => {
                     now = now.plus_seconds(after_s);
                     let n = naive.all.len();
-                    let counted = Requested {
+                    let counted = CountedRequest {
                         wallet: WalletId(id(wallet)),
                         asset,
                         value: value.map(Amount::new),

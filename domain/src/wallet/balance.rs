@@ -9,9 +9,9 @@ use super::{
         AccountNoncesSkipped, BalanceReleased, BalanceReserved, BalanceSpent, FundsReceived,
         FundsReversed, ReservationRaised, ReservationRestored, WalletEvent,
     },
-    funds::Spent,
+    funds::SpentFunds,
 };
-use crate::{AddressPath, Amount, Asset, DepositId, Refusal, ErrorCode, Sums, TransferId};
+use crate::{AddressPath, Amount, Asset, DepositId, Refusal, ErrorCode, AssetAmounts, TransferId};
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
@@ -79,7 +79,7 @@ pub struct Reservation {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_pays_fee: bool,
     /// Payment and fee cap, by asset.
-    pub sums: Sums,
+    pub sums: AssetAmounts,
 }
 
 impl Reservation {
@@ -250,7 +250,7 @@ impl Balance {
     fn change_sums(
         &mut self,
         reservation: &Reservation,
-        sums: &Sums,
+        sums: &AssetAmounts,
         change: impl Fn(&mut AssetBalance, Amount) -> Option<()>,
     ) -> Option<()> {
         sums.iter().try_for_each(|(asset, sum)| {
@@ -394,7 +394,7 @@ impl Balance {
                 Some(())
             }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let Spent::Nonce(reservation) = spent else { return None };
+                let SpentFunds::Nonce(reservation) = spent else { return None };
                 self.change_sums(reservation, &reservation.sums, AssetBalance::grow)?;
                 self.add_reservation(*transfer, reservation.clone())
             }

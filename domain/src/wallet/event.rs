@@ -3,10 +3,10 @@
 //! On networks with outputs, a transfer reserves UTXOs. On those with accounts, it reserves a part of
 //! the balance, and on some an account nonce. All of them use the events that are named after the nonce.
 
-use super::{funds::Spent, tier::Tier};
+use super::{funds::SpentFunds, tier::Tier};
 use crate::{
     AccountId, Address, AddressPath, Amount, Asset, DepositId, KeyId, Network, PersonId,
-    ProposalId, Sums, TextError, TransferId, Txid, WalletId, account::JournalEntry, event::events,
+    ProposalId, AssetAmounts, TextError, TransferId, Txid, WalletId, account::JournalEntry, event::events,
     text::as_text,
 };
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ events! {
 
     /// The wallet can spend another UTXO.
     pub struct UtxoAdded = "wallet.utxo-added" {
-        pub utxo: Coin,
+        pub utxo: Utxo,
     }
 
     /// A reorganisation removed a UTXO.
@@ -86,14 +86,14 @@ events! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub own_pays_fee: bool,
         /// Payment and fee cap, by asset.
-        pub sums: Sums,
+        pub sums: AssetAmounts,
     }
 
     /// More of the balance is reserved, because the transfer's fee cap was raised.
     pub struct ReservationRaised = "wallet.reservation-raised" {
         pub transfer: TransferId,
         /// The new totals: payment and raised fee cap, by asset.
-        pub sums: Sums,
+        pub sums: AssetAmounts,
     }
 
     /// The transfer ended without a payment, so what was reserved for it is free again.
@@ -105,7 +105,7 @@ events! {
     pub struct BalanceSpent = "wallet.balance-spent" {
         pub transfer: TransferId,
         /// Payment and fee, by asset.
-        pub spent: Sums,
+        pub spent: AssetAmounts,
     }
 
     /// Others have used nonces of the account, as a quorum confirmed. Transfers skip these.
@@ -121,7 +121,7 @@ events! {
     pub struct ReservationRestored = "wallet.reservation-restored" {
         pub transfer: TransferId,
         /// What the undone transaction had spent.
-        pub spent: Spent,
+        pub spent: SpentFunds,
     }
 
     /// A quorum approved that everything moves to a successor with another key.
@@ -175,21 +175,21 @@ as_text!(OutPoint);
 /// A UTXO that a wallet can spend.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Coin {
+pub struct Utxo {
     pub outpoint: OutPoint,
     /// Of native coins, in base units.
     pub amount: Amount,
     /// What the output has besides, on networks whose outputs can have tokens.
-    #[serde(default, skip_serializing_if = "Sums::is_empty")]
-    pub tokens: Sums,
+    #[serde(default, skip_serializing_if = "AssetAmounts::is_empty")]
+    pub tokens: AssetAmounts,
     /// The wallet's address that received it.
     pub path: AddressPath,
 }
 
-impl Coin {
+impl Utxo {
     /// A UTXO without tokens.
     pub const fn new(outpoint: OutPoint, amount: Amount, path: AddressPath) -> Self {
-        Self { outpoint, amount, tokens: Sums::new(), path }
+        Self { outpoint, amount, tokens: AssetAmounts::new(), path }
     }
 
     /// What it has of an asset.
@@ -202,7 +202,7 @@ impl Coin {
     }
 
     /// What it has of every asset. `native` is its network's.
-    pub fn sums(&self, native: Asset) -> Sums {
+    pub fn sums(&self, native: Asset) -> AssetAmounts {
         let tokens = self.tokens.iter().map(|(asset, amount)| (*asset, *amount));
         tokens.chain([(native, self.amount)]).collect()
     }

@@ -1,7 +1,7 @@
 //! The UTXOs that a wallet can spend, by outpoint and by what they have of each asset. There can be a
 //! million, so nobody searches, sorts or adds up all of them for one payment.
 
-use super::{Coin, OutPoint};
+use super::{Utxo, OutPoint};
 use crate::{Amount, Asset, Refusal, Txid, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
@@ -14,7 +14,7 @@ use std::{
 /// from it.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct FreeCoins {
-    by_outpoint: BTreeMap<OutPoint, Coin>,
+    by_outpoint: BTreeMap<OutPoint, Utxo>,
     native: ByAmount,
     tokens: BTreeMap<Asset, ByAmount>,
 }
@@ -56,9 +56,9 @@ impl ByAmount {
 impl FreeCoins {
     /// Builds each large map at once, which takes less memory than inserting one UTXO after the other. Returns `None`
     /// if a sum would be above 2^128.
-    fn from_list(coins: Vec<Coin>) -> Option<Self> {
-        let sum = |sum: Amount, coin: &Coin| sum.checked_add(coin.amount);
-        let by_amount = |coin: &Coin| (Reverse(coin.amount), coin.outpoint.clone());
+    fn from_list(coins: Vec<Utxo>) -> Option<Self> {
+        let sum = |sum: Amount, coin: &Utxo| sum.checked_add(coin.amount);
+        let by_amount = |coin: &Utxo| (Reverse(coin.amount), coin.outpoint.clone());
         let native = ByAmount {
             sum: coins.iter().try_fold(Amount::ZERO, sum)?,
             largest_first: coins.iter().map(by_amount).collect(),
@@ -89,19 +89,19 @@ impl FreeCoins {
     }
 
     /// The UTXOs with the most native coins first.
-    pub fn largest_first(&self) -> impl Iterator<Item = &Coin> {
+    pub fn largest_first(&self) -> impl Iterator<Item = &Utxo> {
         self.coins(self.native.largest_first.iter())
     }
 
     /// The UTXOs with more native coins than this, the smallest first.
-    pub fn smallest_above(&self, amount: Amount) -> impl Iterator<Item = &Coin> {
+    pub fn smallest_above(&self, amount: Amount) -> impl Iterator<Item = &Utxo> {
         self.coins(self.native.largest_first.range(..first_with(amount)).rev())
     }
 
     fn coins<'a>(
         &'a self,
         outpoints_by_amount: impl Iterator<Item = &'a (Reverse<Amount>, OutPoint)>,
-    ) -> impl Iterator<Item = &'a Coin> {
+    ) -> impl Iterator<Item = &'a Utxo> {
         outpoints_by_amount.filter_map(|(_, outpoint)| self.by_outpoint.get(outpoint))
     }
 
@@ -115,7 +115,7 @@ impl FreeCoins {
         needed: &BTreeSet<&Txid>,
     ) -> Result<Self, Refusal> {
         let mut chosen = Self::default();
-        let mut choose = |coin: &Coin| {
+        let mut choose = |coin: &Utxo| {
             if !chosen.contains_key(&coin.outpoint) {
                 chosen.insert(coin.clone());
             }
@@ -150,14 +150,14 @@ impl FreeCoins {
     }
 
     /// Whether the sums stay below 2^128 with this UTXO.
-    pub(super) fn has_room_for(&self, coin: &Coin) -> bool {
+    pub(super) fn has_room_for(&self, coin: &Utxo) -> bool {
         let fits = |asset: &Asset, amount| self.sum(*asset).checked_add(amount).is_some();
         self.native.sum.checked_add(coin.amount).is_some()
             && coin.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
     }
 
     /// Returns `None` and changes nothing if the UTXO is here already, or a sum would be above 2^128.
-    pub(super) fn insert(&mut self, coin: Coin) -> Option<()> {
+    pub(super) fn insert(&mut self, coin: Utxo) -> Option<()> {
         if self.by_outpoint.contains_key(&coin.outpoint) || !self.has_room_for(&coin) {
             return None;
         }
@@ -170,7 +170,7 @@ impl FreeCoins {
     }
 
     /// Returns `None` if the UTXO isn't here.
-    pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Coin> {
+    pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
         let coin = self.by_outpoint.remove(outpoint)?;
         self.native.remove(coin.amount, outpoint)?;
         for (asset, amount) in &coin.tokens {
@@ -185,7 +185,7 @@ impl FreeCoins {
 }
 
 impl Deref for FreeCoins {
-    type Target = BTreeMap<OutPoint, Coin>;
+    type Target = BTreeMap<OutPoint, Utxo>;
 
     fn deref(&self) -> &Self::Target {
         &self.by_outpoint
@@ -200,7 +200,7 @@ impl Serialize for FreeCoins {
 
 impl<'de> Deserialize<'de> for FreeCoins {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let coins = Vec::<Coin>::deserialize(deserializer)?;
+        let coins = Vec::<Utxo>::deserialize(deserializer)?;
         Self::from_list(coins)
             .ok_or_else(|| D::Error::custom("the UTXOs are more than 2^128 base units"))
     }
@@ -209,12 +209,12 @@ impl<'de> Deserialize<'de> for FreeCoins {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AccountId, AddressPath, Intent, Network, Sums, TransferId, WalletId};
+    use crate::{AccountId, AddressPath, Intent, Network, AssetAmounts, TransferId, WalletId};
     use uuid::Uuid;
 
-    fn coin(units: u128) -> Coin {
+    fn coin(units: u128) -> Utxo {
         let outpoint = OutPoint { txid: format!("{units:064x}").into(), vout: 0 };
-        Coin::new(outpoint, Amount::new(units), AddressPath::OWN)
+        Utxo::new(outpoint, Amount::new(units), AddressPath::OWN)
     }
 
     fn payment(units: u128) -> TransferRequest {
@@ -275,7 +275,7 @@ mod tests {
         let mut free = FreeCoins::default();
         for units in 1..=5_000 {
             let tokens = [(usdx, Amount::new(units))].into_iter().filter(|_| units <= 300);
-            let coin = Coin { tokens: tokens.collect::<Sums>(), ..coin(units) };
+            let coin = Utxo { tokens: tokens.collect::<AssetAmounts>(), ..coin(units) };
             free.insert(coin).unwrap();
         }
         let mut request = payment(500);
@@ -302,7 +302,7 @@ mod tests {
             free.insert(coin(units)).unwrap();
         }
         free.remove(&coin(7).outpoint).unwrap();
-        let units = |coin: &Coin| coin.amount.units();
+        let units = |coin: &Utxo| coin.amount.units();
         assert_eq!(free.largest_first().map(units).collect::<Vec<_>>(), [9, 5, 1]);
         assert_eq!(free.smallest_above(Amount::new(1)).map(units).collect::<Vec<_>>(), [5, 9]);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(15));

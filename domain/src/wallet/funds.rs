@@ -4,13 +4,13 @@
 use super::{
     balance::{Balance, Reservation},
     event::{
-        BalanceReleased, BalanceSpent, Coin, OutPoint, ReservationRestored, UtxoAdded, UtxoRemoved,
+        BalanceReleased, BalanceSpent, Utxo, OutPoint, ReservationRestored, UtxoAdded, UtxoRemoved,
         UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
     },
     free_coins::FreeCoins,
 };
 use crate::{
-    Address, Amount, Asset, FundsModel, Refusal, ErrorCode, Spends, Sums, TransferId, Txid,
+    Address, Amount, Asset, FundsModel, Refusal, ErrorCode, Spends, AssetAmounts, TransferId, Txid,
     transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
@@ -18,17 +18,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Funds {
-    Coins(Coins),
+    Coins(UtxoSet),
     /// On networks with accounts, with or without account nonces.
     Balance(Balance),
 }
 
 /// The final UTXOs of a wallet.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Coins {
+pub struct UtxoSet {
     pub free: FreeCoins,
     /// The UTXOs that only this transfer can spend.
-    pub reserved: BTreeMap<TransferId, BTreeMap<OutPoint, Coin>>,
+    pub reserved: BTreeMap<TransferId, BTreeMap<OutPoint, Utxo>>,
     /// UTXOs that a reorganisation removed while they were reserved or spent. If the chain has them
     /// again, they are not free.
     pub gone: BTreeSet<OutPoint>,
@@ -52,15 +52,15 @@ pub enum SingleUse {
 /// What was reserved for a transfer, and its transaction has spent.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Spent {
-    Utxos(Vec<Coin>),
+pub enum SpentFunds {
+    Utxos(Vec<Utxo>),
     /// Part of the balance, and an account nonce if the network has them.
     Nonce(Reservation),
 }
 
 /// The sum of each token in these UTXOs. The largest amount on overflow.
-pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Coin>) -> Sums {
-    let mut sums = Sums::new();
+pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Utxo>) -> AssetAmounts {
+    let mut sums = AssetAmounts::new();
     for (asset, amount) in coins.flat_map(|coin| &coin.tokens) {
         let sum = sums.entry(*asset).or_default();
         *sum = sum.saturating_add(*amount);
@@ -71,7 +71,7 @@ pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Coin>) -> Sums {
 impl Funds {
     pub(super) fn of(model: FundsModel) -> Self {
         if model.has_utxos() {
-            Self::Coins(Coins::default())
+            Self::Coins(UtxoSet::default())
         } else {
             Self::Balance(Balance::default())
         }
@@ -82,7 +82,7 @@ impl Funds {
     pub fn has_reserved(&self, id: TransferId, takes: &BTreeMap<SingleUse, Amount>) -> bool {
         match self {
             Self::Coins(coins) => coins.reserved.get(&id).is_some_and(|reservation| {
-                let output = |coin: &Coin| (SingleUse::Output(coin.outpoint.clone()), coin.amount);
+                let output = |coin: &Utxo| (SingleUse::Output(coin.outpoint.clone()), coin.amount);
                 reservation.values().map(output).collect::<BTreeMap<_, _>>() == *takes
             }),
             Self::Balance(balance) => balance.reserved.get(&id).is_some_and(|reservation| {
@@ -103,7 +103,7 @@ impl Funds {
     }
 
     /// Refuses on networks with accounts.
-    pub fn coins(&self) -> Result<&Coins, Refusal> {
+    pub fn coins(&self) -> Result<&UtxoSet, Refusal> {
         match self {
             Self::Coins(coins) => Ok(coins),
             Self::Balance(_) => ErrorCode::WalletState.refuse("this wallet's network has no UTXOs"),
@@ -163,7 +163,7 @@ impl Funds {
         Ok(match self {
             Self::Coins(coins) => {
                 let free = coins.free.for_transfer(request, needed)?;
-                Self::Coins(Coins { free, ..Coins::default() })
+                Self::Coins(UtxoSet { free, ..UtxoSet::default() })
             }
             Self::Balance(balance) => Self::Balance(balance.only(request.sender())),
         })
@@ -200,18 +200,18 @@ impl Funds {
     }
 
     /// The tokens in the UTXOs that are reserved for a transfer.
-    pub fn reserved_tokens(&self, transfer: TransferId) -> Sums {
+    pub fn reserved_tokens(&self, transfer: TransferId) -> AssetAmounts {
         let coins = self.coins().ok().and_then(|coins| coins.reserved.get(&transfer));
         tokens_in(coins.into_iter().flat_map(BTreeMap::values))
     }
 
-    pub(crate) fn reserved_for(&self, transfer: TransferId) -> Option<Spent> {
+    pub(crate) fn reserved_for(&self, transfer: TransferId) -> Option<SpentFunds> {
         match self {
             Self::Coins(coins) => {
                 let reservation = coins.reserved.get(&transfer)?;
-                Some(Spent::Utxos(reservation.values().cloned().collect()))
+                Some(SpentFunds::Utxos(reservation.values().cloned().collect()))
             }
-            Self::Balance(balance) => balance.reserved.get(&transfer).cloned().map(Spent::Nonce),
+            Self::Balance(balance) => balance.reserved.get(&transfer).cloned().map(SpentFunds::Nonce),
         }
     }
 
@@ -240,7 +240,7 @@ impl Funds {
     pub(super) fn spend(
         &self,
         transfer: TransferId,
-        spent: Sums,
+        spent: AssetAmounts,
     ) -> Result<Vec<WalletEvent>, Refusal> {
         match self {
             Self::Coins(coins) => {
@@ -260,7 +260,7 @@ impl Funds {
         &self,
         restored: ReservationRestored,
     ) -> Result<Vec<WalletEvent>, Refusal> {
-        if let (Self::Coins(coins), Spent::Utxos(spent)) = (self, &restored.spent)
+        if let (Self::Coins(coins), SpentFunds::Utxos(spent)) = (self, &restored.spent)
             && let Some(coin) = spent.iter().find(|coin| coins.lists(&coin.outpoint))
         {
             return ErrorCode::WalletReserved.refuse(format!(
@@ -296,7 +296,7 @@ impl Funds {
             Self::Balance(_) if !lost.is_empty() => {
                 ErrorCode::WalletReserved.refuse("name no UTXOs: this wallet's network has none")
             }
-            Self::Balance(_) => self.spend(transfer, Sums::new()),
+            Self::Balance(_) => self.spend(transfer, AssetAmounts::new()),
         }
     }
 
@@ -309,8 +309,8 @@ impl Funds {
     }
 }
 
-impl Coins {
-    fn reservation(&self, transfer: TransferId) -> Result<&BTreeMap<OutPoint, Coin>, Refusal> {
+impl UtxoSet {
+    fn reservation(&self, transfer: TransferId) -> Result<&BTreeMap<OutPoint, Utxo>, Refusal> {
         self.reserved.get(&transfer).ok_or_else(|| {
             Refusal::new(ErrorCode::WalletReserved, "no UTXOs are reserved for this transfer")
         })
@@ -326,7 +326,7 @@ impl Coins {
         !self.gone.contains(outpoint) && self.lists(outpoint)
     }
 
-    pub(super) fn add(&self, coin: Coin) -> Result<Vec<WalletEvent>, Refusal> {
+    pub(super) fn add(&self, coin: Utxo) -> Result<Vec<WalletEvent>, Refusal> {
         if self.contains(&coin.outpoint) {
             let reason = format!("the wallet already has the UTXO {}", coin.outpoint);
             return ErrorCode::WalletState.refuse(reason);
@@ -399,7 +399,7 @@ impl Coins {
             }
             E::UtxosSpent(UtxosSpent { transfer }) => self.reserved.remove(transfer).map(drop),
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let Spent::Utxos(coins) = spent else { return None };
+                let SpentFunds::Utxos(coins) = spent else { return None };
                 let reservation = coins.iter().map(|coin| (coin.outpoint.clone(), coin.clone()));
                 self.reserved.insert(*transfer, reservation.collect()).is_none().then_some(())
             }

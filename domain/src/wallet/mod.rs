@@ -14,12 +14,12 @@ pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
 pub use free_coins::FreeCoins;
 pub(crate) use funds::tokens_in;
-pub use funds::{Coins, Funds, SingleUse, Spent};
-pub use tier::{Holders, Tier};
+pub use funds::{UtxoSet, Funds, SingleUse, SpentFunds};
+pub use tier::{ParticipantCounts, Tier};
 
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, Branch, Corrupt, FundsModel, Intent,
-    KeyId, Network, Refusal, ErrorCode, Sums, Timestamp, Tokens, TransferId, WalletId, max_move_cost,
+    KeyId, Network, Refusal, ErrorCode, AssetAmounts, Timestamp, Tokens, TransferId, WalletId, max_move_cost,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ pub enum Command {
     Create(Created),
     Derive(AddressDerived),
     /// A UTXO became final.
-    AddCoin(Coin),
+    AddCoin(Utxo),
     /// A reorganisation removed a UTXO.
     RemoveCoin(OutPoint),
     /// Repeating it for the same UTXOs changes nothing.
@@ -81,7 +81,7 @@ pub enum Command {
     Spend {
         transfer: TransferId,
         /// Payment and fee, by asset.
-        spent: Sums,
+        spent: AssetAmounts,
     },
     /// Others have used nonces of the account. Repeating it changes nothing.
     SkipNonces(AccountNoncesSkipped),

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 
-fn wei(units: u128) -> Sums {
+fn wei(units: u128) -> AssetAmounts {
     [(ETH, Amount::new(units))].into()
 }
 
@@ -22,9 +22,9 @@ fn outpoint(n: u8) -> OutPoint {
     OutPoint { txid: format!("{n:064x}").into(), vout: 0 }
 }
 
-fn coin(n: u8) -> Coin {
+fn coin(n: u8) -> Utxo {
     let path = AddressPath::OWN;
-    Coin::new(outpoint(n), Amount::new(100), path)
+    Utxo::new(outpoint(n), Amount::new(100), path)
 }
 
 fn added(n: u8) -> WalletEvent {
@@ -171,7 +171,7 @@ fn a_utxo_is_reserved_once() {
 fn only_the_reserving_transfer_can_release_or_spend_utxos() {
     let history = coins([added(1), reserve(1, &[1]).into()]);
     let release = |n| Command::Release { transfer: transfer(n) };
-    let spend = |n| Command::Spend { transfer: transfer(n), spent: Sums::new() };
+    let spend = |n| Command::Spend { transfer: transfer(n), spent: AssetAmounts::new() };
     let released = given::<Wallet>(history.clone())
         .when(release(1))
         .then([UtxosReleased { transfer: transfer(1) }.into()]);
@@ -279,7 +279,7 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
     assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[1]))).is_err());
     assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[2]))).is_ok());
     let history = balance([received(100), nonce(1, 0, 40).into()]);
-    let used = BalanceSpent { transfer: transfer(1), spent: Sums::new() };
+    let used = BalanceSpent { transfer: transfer(1), spent: AssetAmounts::new() };
     let wallet = given::<Wallet>(history).when(lose(&[])).then([used.into()]);
     assert_eq!(left(&wallet), (100, 0, 1), "the nonce is not given back");
 }
@@ -289,7 +289,7 @@ fn a_reorganisation_restores_the_reservation_of_a_transaction() {
     let restore = |spent| ReservationRestored { transfer: transfer(1), spent };
     let coins_spent = UtxosSpent { transfer: transfer(1) };
     let history = coins([added(1), reserve(1, &[1]).into(), coins_spent.into()]);
-    let restored = restore(Spent::Utxos(vec![coin(1)]));
+    let restored = restore(SpentFunds::Utxos(vec![coin(1)]));
     let wallet = given::<Wallet>(history)
         .when(Command::Restore(restored.clone()))
         .then([restored.clone().into()]);
@@ -300,7 +300,7 @@ fn a_reorganisation_restores_the_reservation_of_a_transaction() {
     let from = AddressPath::OWN;
     let account_nonce = Some(0);
     let mine = Reservation { from, account_nonce, own_pays_fee: false, sums: wei(30) };
-    let restored = restore(Spent::Nonce(mine));
+    let restored = restore(SpentFunds::Nonce(mine));
     let wallet =
         given::<Wallet>(history).when(Command::Restore(restored.clone())).then([restored.into()]);
     assert_eq!(left(&wallet), (70, 30, 1));
@@ -314,7 +314,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
     let usdc: Asset = "solana/usdc".parse().expect("an asset");
     let token = FundsReceived { path: client, ..of_asset(usdc, 50) };
     let history = [created(Network::SOLANA), of_asset(sol, 100).into(), token.into()];
-    let sums = Sums::from([(usdc, Amount::new(50)), (sol, Amount::new(30))]);
+    let sums = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(30))]);
     let transfer = transfer(1);
     let account_nonce = None;
     let reserved =
@@ -332,7 +332,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
         [balance.of(sol), balance.at(client).of(usdc)].map(|balance| balance.free().units())
     };
     assert_eq!(free(&wallet), [70, 0]);
-    let spent = Sums::from([(usdc, Amount::new(50)), (sol, Amount::new(20))]);
+    let spent = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(20))]);
     let spent = BalanceSpent { transfer, spent };
     let command = Command::Spend { transfer, spent: spent.spent.clone() };
     let mut after = wallet.clone();
@@ -344,7 +344,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
 #[test]
 fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let usdc: Asset = "ethereum-dev/usdc".parse().expect("an asset");
-    let both = |token, fee| Sums::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
+    let both = |token, fee| AssetAmounts::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
     let reserve = |sums| BalanceReserved { sums, ..nonce(1, 0, 0) };
     let history = balance([received(100), of_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {
@@ -370,8 +370,8 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
 fn a_utxo_counts_with_each_of_its_assets() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().expect("an asset");
-    let tokens = Sums::from([(usdx, Amount::new(7))]);
-    let with_tokens = UtxoAdded { utxo: Coin { tokens, ..coin(1) } };
+    let tokens = AssetAmounts::from([(usdx, Amount::new(7))]);
+    let with_tokens = UtxoAdded { utxo: Utxo { tokens, ..coin(1) } };
     let mut wallet = Wallet::default();
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
         wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");

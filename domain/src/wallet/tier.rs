@@ -23,7 +23,7 @@ named_enum! {
 
 /// How many participants of each kind a key has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Holders {
+pub struct ParticipantCounts {
     /// How many signatures the key needs.
     pub needed: usize,
     pub all: usize,
@@ -35,7 +35,7 @@ pub struct Holders {
     pub also_hot: usize,
 }
 
-impl Holders {
+impl ParticipantCounts {
     /// `hot` are all signers that hold the key of a hot wallet.
     pub fn new(
         charter: &CharterInForce,
@@ -133,7 +133,7 @@ impl State {
             Key::Unknown | Key::Failed => return u16::MAX,
         };
         // The overlap doesn't depend on which signers are hot.
-        let holders = Holders::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
+        let holders = ParticipantCounts::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
         u16::try_from(holders.overlap(charter.witnesses())).unwrap_or(u16::MAX)
     }
 }

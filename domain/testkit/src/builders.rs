@@ -10,7 +10,7 @@ use strongroom_domain::{
     charter::{LogResumed, Resumption, ResumptionSignature},
     key::{Confirmed, Proven},
     proposal_context,
-    signer::{ProgramReport, Running},
+    signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
     transfer::Abstention,
     wallet::{Funds, ActiveWallet},
@@ -75,8 +75,8 @@ pub fn placeholder_proof(key: KeyId) -> Command {
 }
 
 /// The build that signers report in tests.
-pub fn signer_build() -> Running {
-    Running { program: Digest([1; 32]), hsm: None }
+pub fn signer_build() -> SignerBuild {
+    SignerBuild { program: Digest([1; 32]), hsm: None }
 }
 
 /// A signer's report of [`signer_build`]. `sign_text` signs with its identity key.

@@ -8,10 +8,10 @@ use crate::{builders, names::*};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, DepositId, Digest, Intent, KeyId,
     Network, SignerId, Txid, WalletId,
-    deposit::{BlockRef, DepositSeen, Origin},
+    deposit::{BlockRef, DepositSeen, DepositOrigin},
     key::{CeremonyPlan, Protocol, RoundPublished},
     transfer::{self, AttemptAuthorised, AttemptSigned},
-    wallet::{AddressDerived, Coin, OutPoint},
+    wallet::{AddressDerived, Utxo, OutPoint},
 };
 
 pub fn frost_plan() -> CeremonyPlan {
@@ -74,7 +74,7 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let id = DepositId::of(network, &place);
     let asset = network.native_asset();
     let amount = Amount::new(amount);
-    let origin = Origin::Payment;
+    let origin = DepositOrigin::Payment;
     let block = block(n);
     let senders = None;
     (id, DepositSeen { wallet, address, account, asset, amount, origin, place, block, senders })
@@ -122,7 +122,7 @@ pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command
     let change = change.into_iter().map(|amount| {
         let outpoint = OutPoint { txid: txid(0x80 + n), vout: 1 };
         let path = AddressPath { branch: Branch::Change, index: 0 };
-        Coin::new(outpoint, Amount::new(amount), path)
+        Utxo::new(outpoint, Amount::new(amount), path)
     });
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change: change.collect() }
 }

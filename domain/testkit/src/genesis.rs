@@ -9,11 +9,11 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
     approval_key::ApprovalKey,
     charter::{
-        CharterText, Enrolment, Founded, FoundingSignature, Governance, Link, ML_DSA_44_KEY_BYTES,
+        CharterText, Enrolment, Founded, FoundingSignature, Governance, SignerConnectivity, ML_DSA_44_KEY_BYTES,
         NEWEST_EDITION, OutsideWitness, Person, Role, WitnessAlgorithm, Witnessing,
     },
     policy::{
-        Approvals, Demand, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, Scope,
+        Approvals, RuleEffect, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, Scope,
         Step, Tiers,
     },
     statement,
@@ -25,7 +25,7 @@ pub fn quorum(approvals: u8, group: &str) -> Vec<Requirement> {
 }
 
 /// A policy rule that applies to every withdrawal.
-pub fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+pub fn rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
     PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
 }
 
@@ -41,7 +41,7 @@ pub fn policy_for(
     max_fees: impl IntoIterator<Item = (Asset, u128)>,
 ) -> Policy {
     let mut rules = vec![
-        rule("permitted", Demand::Permit),
+        rule("permitted", RuleEffect::Permit),
         rule("two-agree", Approvals { require: quorum(2, "board") }),
     ];
     let mut confirmations = BTreeMap::new();
@@ -55,12 +55,12 @@ pub fn policy_for(
 /// The policy of [`charter`], which has placeholder addresses.
 pub fn policy() -> Policy {
     let up_to = |asset, max| {
-        Demand::Tiers(Tiers {
+        RuleEffect::Tiers(Tiers {
             measure: Measure::AssetAmount(asset),
             steps: vec![Step { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
         })
     };
-    let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
+    let fee = |asset| RuleEffect::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
     Policy {
         version: 1,
         destinations: vec![
@@ -72,7 +72,7 @@ pub fn policy() -> Policy {
             rule("amounts-eth", up_to(ETH, 1_000_000)),
             rule("fee-ltc", fee(LTC)),
             rule("fee-eth", fee(ETH)),
-            rule("permitted", Demand::Permit),
+            rule("permitted", RuleEffect::Permit),
         ],
         confirmations: BTreeMap::from([(Network::LITECOIN_REGTEST, 3), (Network::ETHEREUM_DEV, 2)]),
         settled_after: [].into(),
@@ -116,8 +116,8 @@ pub fn governance(approvals: u8, group: &str) -> Governance {
 }
 
 /// The link of a connected signer that cosigns with this key.
-pub fn link(witness: &SigningKey) -> Link {
-    Link::Connected { witness_key: public(witness) }
+pub fn link(witness: &SigningKey) -> SignerConnectivity {
+    SignerConnectivity::Connected { witness_key: public(witness) }
 }
 
 /// Enrolls the simulated [`signer`] `n`. Its identity and witness keys are real, but not its sealing key.

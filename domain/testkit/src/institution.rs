@@ -10,7 +10,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     key::Halted,
     policy::{
-        Allowlist, Approvals, Delay, Demand, FeeCap, Policy, PolicyRule, PriceSource, Scope,
+        Allowlist, Approvals, Delay, RuleEffect, FeeCap, Policy, PolicyRule, PriceSource, Scope,
         Threshold,
     },
     price::{Quote, Quoted},
@@ -32,10 +32,10 @@ pub fn price_key() -> SigningKey {
 
 pub fn policy_with_delays() -> Policy {
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(WAITS_ABOVE) });
-    let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
+    let fee = |asset| RuleEffect::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
     Policy {
         rules: vec![
-            rule("permitted", Demand::Permit),
+            rule("permitted", RuleEffect::Permit),
             rule("known", Allowlist { cooling_off_s: 3_600 }),
             rule("two-agree", Approvals { require: quorum(2, "treasury") }),
             rule("fee-ltc", fee(LTC)),

@@ -3,7 +3,7 @@
 use crate::TestLedger;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Amount, Event, Stream, Sums,
+    Amount, Event, Stream, AssetAmounts,
     account::{AccountEvent, LedgerAccount},
     proposal::{Opened, Subject},
     wallet::{ChainAccount, Funds, ActiveWallet, Reservation, WalletEvent},
@@ -33,7 +33,7 @@ impl TestLedger {
     }
 
     pub(crate) fn check_totals(&self) {
-        let mut owed = Sums::new();
+        let mut owed = AssetAmounts::new();
         let mut holders = BTreeMap::<_, u32>::new();
         for (id, account) in &self.state.accounts {
             let claim = account.active().unwrap();

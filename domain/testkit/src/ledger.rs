@@ -3,9 +3,9 @@
 use crate::{builders, genesis::genesis_command};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Event, Head, PersonId, ProposalId, Recorded, Refusal, ErrorCode, State, Stream, Timestamp,
+    Command, Event, Head, PersonId, ProposalId, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp,
     account::LedgerAccount,
-    audit::{Audited, Violation},
+    audit::{VerifiedState, Violation},
     charter::CharterText,
     decide,
     policy::Policy,
@@ -17,11 +17,11 @@ const DEFAULT_ACTOR: &str = "somebody";
 
 /// Audits the logs of these tests, which have placeholders instead of real addresses and transactions.
 pub trait WithoutContentCheck {
-    fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation>;
+    fn extend(&mut self, recorded: &RecordedEntry) -> Result<(), Violation>;
 }
 
-impl WithoutContentCheck for Audited {
-    fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation> {
+impl WithoutContentCheck for VerifiedState {
+    fn extend(&mut self, recorded: &RecordedEntry) -> Result<(), Violation> {
         self.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
     }
 }
@@ -36,9 +36,9 @@ pub struct TestLedger {
     /// The server's state.
     pub state: State,
     /// The state of a verifier that has read every entry before the first forced one.
-    pub audited: Audited,
+    pub audited: VerifiedState,
     /// The decoded entries, except those of [`Self::force_payload`].
-    pub history: Vec<Recorded>,
+    pub history: Vec<RecordedEntry>,
     /// The entries as they are stored and sent.
     pub entries: Vec<Pair>,
     /// The clock that dates entries.
@@ -61,11 +61,11 @@ pub fn encode_entry(before: Head, time: Timestamp, actor: &str, payload: Vec<u8>
 }
 
 /// Decodes an entry as signers do.
-pub fn decode_entry(Pair { entry, payload }: &Pair) -> Recorded {
+pub fn decode_entry(Pair { entry, payload }: &Pair) -> RecordedEntry {
     let recorded =
-        Recorded::read(&EntryRef::parse(entry).unwrap(), leaf_hash(entry), payload).unwrap();
+        RecordedEntry::read(&EntryRef::parse(entry).unwrap(), leaf_hash(entry), payload).unwrap();
     let streams: Vec<_> = recorded.events.iter().map(|(stream, _)| *stream).collect();
-    assert_eq!(Recorded::streams(payload), Ok(streams));
+    assert_eq!(RecordedEntry::streams(payload), Ok(streams));
     recorded
 }
 
@@ -75,12 +75,12 @@ pub fn entry(
     time: Timestamp,
     command: &Command,
     events: &[(Stream, Event)],
-) -> Recorded {
-    entry_with_payload(before, time, &Recorded::payload(command, events).unwrap())
+) -> RecordedEntry {
+    entry_with_payload(before, time, &RecordedEntry::payload(command, events).unwrap())
 }
 
 /// Like [`entry`], for an encoded payload.
-pub fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) -> Recorded {
+pub fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) -> RecordedEntry {
     decode_entry(&encode_entry(before, time, DEFAULT_ACTOR, payload.to_vec()))
 }
 
@@ -89,7 +89,7 @@ impl TestLedger {
     pub fn empty() -> Self {
         Self {
             state: State::default(),
-            audited: Audited::default(),
+            audited: VerifiedState::default(),
             history: Vec::new(),
             entries: Vec::new(),
             now: "2026-11-22T12:00:00.000000Z".parse().unwrap(),
@@ -139,12 +139,12 @@ impl TestLedger {
         self.now = Timestamp::from_micros(self.now.micros() + self.tick_us);
         let events = decide(&self.state, command.clone(), self.now)?;
         if !events.is_empty() {
-            let payload = Recorded::payload(&command, &events).unwrap();
+            let payload = RecordedEntry::payload(&command, &events).unwrap();
             if self.is_honest {
                 self.apply(encode_entry(self.state.head, self.now, self.actor, payload));
             } else {
                 let head = self.force_payload(payload);
-                let recorded = Recorded { head, time: self.now, command, events: events.clone() };
+                let recorded = RecordedEntry { head, time: self.now, command, events: events.clone() };
                 self.state.evolve(&recorded).unwrap();
                 self.history.push(recorded);
             }
@@ -168,8 +168,8 @@ impl TestLedger {
 
     /// Appends a correctly chained entry without checking any rule. The state follows as far as the events can be applied.
     pub fn force(&mut self, command: Command, events: Vec<(Stream, Event)>) {
-        let head = self.force_payload(Recorded::payload(&command, &events).unwrap());
-        let recorded = Recorded { head, time: self.now, command, events };
+        let head = self.force_payload(RecordedEntry::payload(&command, &events).unwrap());
+        let recorded = RecordedEntry { head, time: self.now, command, events };
         let _ = self.state.evolve(&recorded);
         self.history.push(recorded);
     }

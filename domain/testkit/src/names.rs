@@ -7,7 +7,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use std::time::SystemTime;
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, PersonId,
-    ProposalId, SignerId, Timestamp, TransferId, WalletId, approval_key::Evidence, policy::Label,
+    ProposalId, SignerId, Timestamp, TransferId, WalletId, approval_key::VoteEvidence, policy::Label,
 };
 use uuid::Uuid;
 
@@ -79,8 +79,8 @@ pub fn label(text: &str) -> Label {
 }
 
 /// Approval evidence: a plain Ed25519 signature over `text`.
-pub fn evidence(key: &SigningKey, text: &str) -> Evidence {
-    Evidence::Signature { signature: sign(key, text) }
+pub fn evidence(key: &SigningKey, text: &str) -> VoteEvidence {
+    VoteEvidence::Signature { signature: sign(key, text) }
 }
 
 /// The key of witness `n`. [`signer`] `n` cosigns checkpoints with it.

@@ -10,7 +10,7 @@ use strongroom_domain::{
     charter::{CharterText, LogResumed, Resumption},
     deposit::DepositSeen,
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
-    policy::{Approvals, Demand, FeeCap, Policy},
+    policy::{Approvals, RuleEffect, FeeCap, Policy},
     wallet::Tier,
 };
 
@@ -85,7 +85,7 @@ impl TestLedger {
         let policy = Policy {
             destinations: vec![to],
             rules: vec![
-                rule("permitted", Demand::Permit),
+                rule("permitted", RuleEffect::Permit),
                 rule("two-agree", Approvals { require: quorum(2, "board") }),
                 rule("fee", FeeCap { asset, max: Amount::new(10_000) }),
             ],

@@ -14,7 +14,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Command, Digest, Event, FreezeId, ProposalId, Recorded,
+    AccountId, Amount, Asset, ClientId, Command, Digest, Event, FreezeId, ProposalId, RecordedEntry,
     ErrorCode, Stream,
     account::LedgerAccount,
     decide,
@@ -341,8 +341,8 @@ fn a_booking_of_1_000_accounts_fits_into_an_entry() {
     let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
     refused(&mut ledger, &too_many, ErrorCode::BookingInvalid);
     carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
-    let Recorded { command, events, .. } = ledger.history.last().unwrap();
-    let bytes = Recorded::payload(command, events).unwrap().len();
+    let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
+    let bytes = RecordedEntry::payload(command, events).unwrap().len();
     // A shortfall, the name of an item and the longest amounts add less than 400 bytes to an event.
     assert!(bytes + 400 * Booking::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
 }
@@ -489,9 +489,9 @@ fn a_proof_of_reserves_has_the_bookings_before_its_opening() {
 }
 
 /// Returns the bytes that these entries take in a signer's `log.jsonl`: a line for each entry, and one for its payload.
-fn stored_bytes(entries: &[Recorded]) -> usize {
+fn stored_bytes(entries: &[RecordedEntry]) -> usize {
     let actor = format!("person:{MAKER}");
-    let bytes = |recorded: &Recorded| {
+    let bytes = |recorded: &RecordedEntry| {
         let entry = EntryRef {
             position: recorded.head.position,
             time: recorded.time,
@@ -499,7 +499,7 @@ fn stored_bytes(entries: &[Recorded]) -> usize {
             payload_root: Digest::ZERO,
             prev: Digest::ZERO,
         };
-        let payload = Recorded::payload(&recorded.command, &recorded.events).unwrap();
+        let payload = RecordedEntry::payload(&recorded.command, &recorded.events).unwrap();
         entry.encode().unwrap().len() + payload.len() + 2
     };
     entries.iter().map(bytes).sum()

@@ -17,13 +17,13 @@ use crate::{
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, Intent, KeyId, ProposalId, ErrorCode, Spends,
     ceiling_of,
-    charter::{Enrolment, Link},
-    clearance::Check,
+    charter::{Enrolment, SignerConnectivity},
+    clearance::ScreeningCheck,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol, Quarantined},
-    policy::{Cleared, Demand, PolicyRule, Scope, Upkeep, WalletCeiling},
-    transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested, ReturnPurpose},
-    wallet::{AddressDerived, Coin, Tier},
+    policy::{Cleared, RuleEffect, PolicyRule, Scope, Upkeep, WalletCeiling},
+    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
+    wallet::{AddressDerived, Utxo, Tier},
 };
 use uuid::Uuid;
 
@@ -37,7 +37,7 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
         let offline = |n| Enrolment {
             id: signer(n),
             identity_key: public(&key_of(signer(n).0)),
-            link: Link::Offline,
+            link: SignerConnectivity::Offline,
             ..first_signer.clone()
         };
         charter.signers.extend([5, 6].map(offline));
@@ -57,12 +57,12 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WALLET };
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
-        let check = Check::TravelRule;
+        let check = ScreeningCheck::TravelRule;
         for (id, scope, demand) in [
-            ("ceiling", only(LTC_WALLET), Demand::WalletCeiling(ceiling)),
-            ("only-ours", only(WALLET), Demand::OwnWallets),
+            ("ceiling", only(LTC_WALLET), RuleEffect::WalletCeiling(ceiling)),
+            ("only-ours", only(WALLET), RuleEffect::OwnWallets),
             // What stays ours needs no clearance.
-            ("cleared", Scope::default(), Demand::Cleared(Cleared { check, max_age_s: 600 })),
+            ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
         }
@@ -90,7 +90,7 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequest
     let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
     let internal =
-        Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
+        InternalTransfer { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -127,7 +127,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     }
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));
     let holding = ledger.state.wallets[&WALLET].active().unwrap();
-    let arrived = |coin: &&Coin| coin.path.branch == Branch::Change;
+    let arrived = |coin: &&Utxo| coin.path.branch == Branch::Change;
     let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A stolen server that goes on can't empty the wallet.
@@ -159,7 +159,7 @@ fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
     let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
     let second =
-        MoveRequested { internal: Move { utxos: last, ..whole.internal.clone() }, ..whole };
+        MoveRequested { internal: InternalTransfer { utxos: last, ..whole.internal.clone() }, ..whole };
     ledger.refused(Command::RequestMove(second), ErrorCode::InternalMove);
 }
 
@@ -257,7 +257,7 @@ fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
     let ceiling = WalletCeiling { asset: usdc(), max, keep, low, colder: WALLET };
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let scope = Scope { wallets: [ETH_WALLET].into(), ..Scope::default() };
-        let demand = Demand::WalletCeiling(ceiling);
+        let demand = RuleEffect::WalletCeiling(ceiling);
         policy.rules.push(PolicyRule { id: label("ceiling-usdc"), scope, demand });
     });
     assert_eq!(ceiling_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(ceiling)));

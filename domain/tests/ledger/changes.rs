@@ -11,7 +11,7 @@ use strongroom_domain::{
     Bytes, Command, ProposalId, Refusal, ErrorCode, SignerId,
     charter::{Enrolment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
-    policy::{Compromise, Demand, OnCompromise, PolicyRule, Scope},
+    policy::{Compromise, RuleEffect, OnCompromise, PolicyRule, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
     statement,
@@ -310,7 +310,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
 fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
     for (answer, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
         let mut charter = charter_with_officers();
-        let demand = Demand::Compromise(Compromise { answer });
+        let demand = RuleEffect::Compromise(Compromise { answer });
         let scope = Scope { wallets: [LTC_WALLET].into(), ..Scope::default() };
         charter.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
         let mut ledger = TestLedger::empty();

@@ -5,7 +5,7 @@ use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, PersonId, ErrorCode,
     approval_key::ApprovalKey,
-    charter::{CharterInForce, CharterText, Founded, Link, OutsideWitness, Role},
+    charter::{CharterInForce, CharterText, Founded, SignerConnectivity, OutsideWitness, Role},
     statement,
 };
 
@@ -71,7 +71,7 @@ fn an_inconsistent_charter_is_refused() {
     refused(changed(|c| c.log_key = Bytes(vec![0; 31])), invalid);
     refused(changed(|c| c.signers[1].sealing_key = Bytes(vec![1; 31])), invalid);
     refused(changed(|c| c.log_key_ml_dsa_44 = Bytes(vec![1; 1311])), invalid);
-    let cosigns_with = |witness_key| Link::Connected { witness_key };
+    let cosigns_with = |witness_key| SignerConnectivity::Connected { witness_key };
     refused(changed(|c| c.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
     refused(changed(|c| c.signers[1].link = c.signers[0].link.clone()), invalid);
     let own = |c: &mut CharterText| {

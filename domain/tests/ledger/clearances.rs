@@ -16,10 +16,10 @@ use crate::{
 use strongroom_domain::{
     ClientId, Command, DepositId, Digest, Event, PersonId, ErrorCode, Timestamp,
     approval_key::ApprovalKey,
-    charter::{Machine, PeopleChange, Role, Signed},
-    clearance::{About, Answered, Author, Check, Party, Verdict},
+    charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
+    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, ScreeningVerdict},
     deposit::Deposit,
-    policy::{Cleared, Demand, PolicyRule, Scope},
+    policy::{Cleared, RuleEffect, PolicyRule, Scope},
     proposal::{ProposedClearance, Subject},
     statement::{self, Answer},
     transfer::Transfer,
@@ -39,7 +39,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
     charter.governance.release = quorum(3, "treasury");
     let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();
-    let machine = Machine {
+    let machine = ServiceAccount {
         id: SERVER,
         key: public(&key_of(SERVER.0)),
         roles: [Role::Compliance].into(),
@@ -54,11 +54,11 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
 /// An institution whose compliance server must clear everything.
 pub(crate) fn book_with_travel_rule() -> TestLedger {
     let mut ledger = book_with_compliance_server();
-    demand(&mut ledger, "travel-rule", Check::TravelRule);
+    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     ledger
 }
 
-pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: Check) {
+pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
     let mut policy = standing_policy(ledger);
     policy.version += 1;
     policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
@@ -69,27 +69,27 @@ pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: Check) {
 pub(crate) fn signed_by_server(
     ledger: &TestLedger,
     at: Timestamp,
-    about: About,
-    answer: Verdict,
+    about: ScreeningSubject,
+    answer: ScreeningVerdict,
 ) -> Answered {
-    let signed = Signed { machine: SERVER, at, signature: no_signature() };
-    let author = Author::Server { until: at.plus_seconds(86_400), signed };
-    let check = Check::TravelRule;
+    let signed = ServiceAccountSignature { machine: SERVER, at, signature: no_signature() };
+    let author = ScreeningAuthor::Server { until: at.plus_seconds(86_400), signed };
+    let check = ScreeningCheck::TravelRule;
     sign_answer(ledger, Answered { about, check, answer, record: None, proof: None, author })
 }
 
 pub(crate) fn sign_answer(ledger: &TestLedger, answered: Answered) -> Answered {
-    let Author::Server { until, signed } = &answered.author else { unreachable!() };
+    let ScreeningAuthor::Server { until, signed } = &answered.author else { unreachable!() };
     let signature = sign(&key_of(SERVER.0), &statement::clearance(&ledger.state, LOG, &answered));
-    let author = Author::Server { until: *until, signed: Signed { signature, ..signed.clone() } };
+    let author = ScreeningAuthor::Server { until: *until, signed: ServiceAccountSignature { signature, ..signed.clone() } };
     Answered { author, ..answered }
 }
 
-fn about(n: u8) -> About {
-    About::Transfer(transfer(n))
+fn about(n: u8) -> ScreeningSubject {
+    ScreeningSubject::Transfer(transfer(n))
 }
 
-fn answer(ledger: &mut TestLedger, about: About, answer: Verdict) {
+fn answer(ledger: &mut TestLedger, about: ScreeningSubject, answer: ScreeningVerdict) {
     ledger.wait(1);
     ledger
         .execute(Command::AnswerCheck(signed_by_server(ledger, ledger.now, about, answer)))
@@ -116,7 +116,7 @@ fn refuse(n: u8) -> Command {
 /// Transfer `n`, cleared, approved and with a first attempt.
 fn signing(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
-    answer(ledger, about(n), Verdict::Clear);
+    answer(ledger, about(n), ScreeningVerdict::Clear);
     ledger.execute(clear(n)).unwrap();
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     ledger.execute(ledger.attempt(n, 1)).unwrap();
@@ -140,7 +140,7 @@ fn people_are_asked_only_once_every_check_is_clear() {
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
     assert!(is_checking(&ledger, 1) && held(&ledger) > 0);
     ledger.refused(clear(1), ErrorCode::ClearanceMissing);
-    answer(&mut ledger, about(1), Verdict::Clear);
+    answer(&mut ledger, about(1), ScreeningVerdict::Clear);
     ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     let waiting =
         strongroom_domain::clearance_status(&ledger.state, &about(1), ledger.now).unwrap();
@@ -164,11 +164,11 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.rule, ErrorCode::ClearanceMissing);
-    answer(&mut ledger, about(1), Verdict::Waiting(Party::People));
+    answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::People));
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
-    answer(&mut ledger, about(1), Verdict::Clear);
+    answer(&mut ledger, about(1), ScreeningVerdict::Clear);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
-    answer(&mut ledger, about(1), Verdict::Refuse);
+    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceRefused);
 }
 
@@ -179,7 +179,7 @@ fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
     let mut shown = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
-    let answer = signed_by_server(&shown, shown.now, about(1), Verdict::Clear);
+    let answer = signed_by_server(&shown, shown.now, about(1), ScreeningVerdict::Clear);
     ledger.refused(Command::AnswerCheck(answer.clone()), ErrorCode::ClearanceInvalid);
     shown.execute(Command::AnswerCheck(answer)).unwrap();
 }
@@ -197,7 +197,7 @@ fn answers_of_a_former_compliance_server_do_not_count() {
 fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
-    demand(&mut ledger, "own", Check::Ownership);
+    demand(&mut ledger, "own", ScreeningCheck::Ownership);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
 }
 
@@ -208,12 +208,12 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
         ledger.refused(refuse(1), ErrorCode::TransferState);
         if approved {
-            answer(&mut ledger, about(1), Verdict::Clear);
+            answer(&mut ledger, about(1), ScreeningVerdict::Clear);
             ledger.execute(clear(1)).unwrap();
             ledger.approve(transfer_proposal(1), &[ANN, BEN]);
             ledger.refused(refuse(1), ErrorCode::TransferState);
         }
-        answer(&mut ledger, about(1), Verdict::Refuse);
+        answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
         ledger.execute(refuse(1)).unwrap();
         assert_eq!((ledger.state.transfers[&transfer(1)].name(), held(&ledger)), ("refused", 0));
     }
@@ -223,7 +223,7 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
 pub(crate) fn ended() -> TestLedger {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(3, LTC_WALLET, 1_000)).unwrap();
-    answer(&mut ledger, about(3), Verdict::Refuse);
+    answer(&mut ledger, about(3), ScreeningVerdict::Refuse);
     ledger.execute(refuse(3)).unwrap();
     for n in [1, 2] {
         ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
@@ -233,7 +233,7 @@ pub(crate) fn ended() -> TestLedger {
     ledger.refused(Command::CancelTransfer { transfer, person: ANN }, ErrorCode::NotTheMaker);
     ledger.execute(Command::CancelTransfer { transfer, person: MAKER }).unwrap();
     ledger.wait(HOUR);
-    answer(&mut ledger, about(2), Verdict::Clear);
+    answer(&mut ledger, about(2), ScreeningVerdict::Clear);
     ledger.refused(clear(2), ErrorCode::ProposalExpiry);
     ledger.execute(Command::ExpireTransfer { transfer: crate::names::transfer(2) }).unwrap();
     ledger
@@ -249,30 +249,30 @@ fn an_uncleared_transfer_ends_by_expiry_or_by_its_maker() {
 fn only_the_compliance_server_answers_open_checks() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let right = signed_by_server(&ledger, ledger.now, about(1), Verdict::Clear);
-    let Author::Server { until, signed } = right.author.clone() else { unreachable!() };
+    let right = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear);
+    let ScreeningAuthor::Server { until, signed } = right.author.clone() else { unreachable!() };
     let signed_as =
-        |until, signed| Answered { author: Author::Server { until, signed }, ..right.clone() };
+        |until, signed| Answered { author: ScreeningAuthor::Server { until, signed }, ..right.clone() };
     for (wrong, rule) in [
-        (Answered { check: Check::Ownership, ..right.clone() }, ErrorCode::ClearanceInvalid),
+        (Answered { check: ScreeningCheck::Ownership, ..right.clone() }, ErrorCode::ClearanceInvalid),
         (Answered { about: about(2), ..right.clone() }, ErrorCode::ClearanceInvalid),
         (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ClearanceInvalid),
         (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ClearanceInvalid),
-        (signed_as(until, Signed { machine: COM, ..signed }), ErrorCode::RoleMissing),
-        (signed_by_server(&ledger, ledger.now, about(2), Verdict::Clear), ErrorCode::ClearanceInvalid),
+        (signed_as(until, ServiceAccountSignature { machine: COM, ..signed }), ErrorCode::RoleMissing),
+        (signed_by_server(&ledger, ledger.now, about(2), ScreeningVerdict::Clear), ErrorCode::ClearanceInvalid),
         (
-            signed_by_server(&ledger, ledger.now.plus_seconds(HOUR), about(1), Verdict::Clear),
+            signed_by_server(&ledger, ledger.now.plus_seconds(HOUR), about(1), ScreeningVerdict::Clear),
             ErrorCode::ClearanceInvalid,
         ),
         (
-            Answered { author: Author::Officers { proposal: proposal_id(1) }, ..right.clone() },
+            Answered { author: ScreeningAuthor::Officers { proposal: proposal_id(1) }, ..right.clone() },
             ErrorCode::ClearanceInvalid,
         ),
     ] {
         ledger.refused(Command::AnswerCheck(wrong), rule);
     }
     ledger.execute(Command::AnswerCheck(right.clone())).unwrap();
-    answer(&mut ledger, about(1), Verdict::Refuse);
+    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
     ledger.refused(Command::AnswerCheck(right), ErrorCode::ClearanceInvalid);
 }
 
@@ -281,7 +281,7 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let waiting =
-        signed_by_server(&ledger, ledger.now, about(1), Verdict::Waiting(Party::Counterparty));
+        signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Counterparty));
     let record = Some(Digest([6; 32]));
     let text = statement::clearance(&ledger.state, LOG, &Answered { record, ..waiting });
     same_text("clearance.v1.txt", &text);
@@ -298,11 +298,11 @@ pub(crate) fn cleared_by_officers() -> TestLedger {
     ledger
 }
 
-fn by_hand(ledger: &TestLedger, n: u128, about: About) -> Command {
-    ask_officers(ledger, n, about, Check::TravelRule)
+fn by_hand(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
+    ask_officers(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
-pub(crate) fn ask_officers(ledger: &TestLedger, n: u128, about: About, check: Check) -> Command {
+pub(crate) fn ask_officers(ledger: &TestLedger, n: u128, about: ScreeningSubject, check: ScreeningCheck) -> Command {
     ask_by_compliance(ledger, n, ProposedClearance { about, check, record: Digest([6; 32]) }.into())
 }
 
@@ -356,9 +356,9 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     ledger.execute(clear(1)).unwrap();
     // A service that works again can't take this back, but it can refuse.
     ledger.wait(1);
-    let waiting = signed_by_server(&ledger, ledger.now, about(1), Verdict::Waiting(Party::Service));
+    let waiting = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
     ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ClearanceInvalid);
-    answer(&mut ledger, about(1), Verdict::Refuse);
+    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
 }
 
 #[test]
@@ -373,11 +373,11 @@ fn a_clear_address_counts_for_its_own_client_only() {
     let mut ledger = book_with_travel_rule();
     let network = LTC.network();
     let address = address("rltc1qexchange");
-    let about_address = |client| About::Address { network, address: address.clone(), client };
-    answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), Verdict::Clear);
+    let about_address = |client| ScreeningSubject::Address { network, address: address.clone(), client };
+    answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(clear(1), ErrorCode::ClearanceMissing);
-    answer(&mut ledger, about_address(CLIENT), Verdict::Clear);
+    answer(&mut ledger, about_address(CLIENT), ScreeningVerdict::Clear);
     ledger.execute(clear(1)).unwrap();
 }
 
@@ -396,7 +396,7 @@ fn a_deposit_is_credited_once_it_is_final_and_cleared() {
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { confirmations: 3, .. }));
     assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
     assert_eq!(ledger.state.checked_deposits, [deposit].into());
-    answer(&mut ledger, About::Deposit(deposit), Verdict::Clear);
+    answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
     assert_eq!(total(&ledger), before);
     ledger.execute(credit).unwrap();
     assert_eq!(total(&ledger), before + 5_000);
@@ -410,7 +410,7 @@ fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    answer(&mut ledger, About::Deposit(deposit), Verdict::Clear);
+    answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit).unwrap();
@@ -420,8 +420,8 @@ fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
         Command::AnswerCheck(signed_by_server(
             &ledger,
             ledger.now,
-            About::Deposit(other),
-            Verdict::Clear,
+            ScreeningSubject::Deposit(other),
+            ScreeningVerdict::Clear,
         )),
         ErrorCode::ClearanceInvalid,
     );
@@ -433,8 +433,8 @@ fn forged_clearances_are_refused() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let officers = Answered {
-        author: Author::Officers { proposal: proposal_id(1) },
-        ..signed_by_server(&ledger, ledger.now, about(1), Verdict::Clear)
+        author: ScreeningAuthor::Officers { proposal: proposal_id(1) },
+        ..signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear)
     };
     for command in [
         clear(1),
@@ -453,7 +453,7 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_clearance() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    let demand = Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s: FRESH_S });
+    let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
     policy.rules.push(PolicyRule { scope, ..rule("travel-rule", demand) });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();

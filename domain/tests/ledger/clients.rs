@@ -15,17 +15,17 @@ use crate::{
 };
 use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
-    charter::Signed,
+    charter::ServiceAccountSignature,
     checks_of,
-    clearance::{About, Check},
-    clients::{Author, ClientStatus, ClientStatusSet, Clients, MAX_CLIENTS},
+    clearance::{ScreeningSubject, ScreeningCheck},
+    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet, Clients, MAX_CLIENTS},
     policy::{
-        Approvals, Cleared, ClientRules, ComplianceRules, Demand, KeepYears, LimitPer, ListRules,
+        Approvals, Cleared, ClientRules, ComplianceRules, RuleEffect, KeepYears, LimitPer, ListRules,
         PolicyRule, Scope, ScreeningOutcome, Velocity, VelocityLimit,
     },
     proposal::SetClientStatus,
     statement::{self, Answer},
-    transfer::{Closed, Transfer},
+    transfer::{ClosedTransfer, Transfer},
 };
 use uuid::Uuid;
 
@@ -56,12 +56,12 @@ fn active(class: &str, review_by: Timestamp) -> ClientStatus {
 }
 
 fn by_officer(status: ClientStatus) -> Command {
-    let author = Author::Officer(COM);
+    let author = ClientStatusAuthor::Officer(COM);
     Command::SetClientStatus(ClientStatusSet { client: CLIENT, status, record: None, author })
 }
 
 fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
-    let author = |signature| Author::Server(Signed { machine: SERVER, at: ledger.now, signature });
+    let author = |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine: SERVER, at: ledger.now, signature });
     let set =
         ClientStatusSet { client: CLIENT, status, record: None, author: author(no_signature()) };
     let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
@@ -154,7 +154,7 @@ fn clients_who_left_are_read_one_after_the_other() {
         .map(|(n, seconds)| (ClientId(Uuid::from_u128(n)), at(seconds)));
     for (client, since) in [last, first, second, third] {
         let status = ClientStatus::Closed { since };
-        let author = Author::Officer(OLA);
+        let author = ClientStatusAuthor::Officer(OLA);
         let set = ClientStatusSet { client, status, record: None, author };
         clients.evolve(&set.into(), since).unwrap();
     }
@@ -200,7 +200,7 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
-    let demand = Demand::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
+    let demand = RuleEffect::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id: label("basic-limit"), scope, demand });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
@@ -208,7 +208,7 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     set(&mut ledger, 1, active("professional", review_by));
     ledger.execute(ledger.request(1, LTC_WALLET, 1_001)).unwrap();
     let is_refused = |ledger: &TestLedger, n: u8| {
-        matches!(ledger.state.transfers[&transfer(n)], Transfer::Closed(Closed::Refused))
+        matches!(ledger.state.transfers[&transfer(n)], Transfer::Closed(ClosedTransfer::Refused))
     };
     assert!(!is_refused(&ledger, 1));
     ledger.execute(by_officer(active("basic", review_by))).unwrap();
@@ -225,16 +225,16 @@ fn a_lower_class_of_clients_never_allows_more() {
         PolicyRule { id: label("of-a-class"), scope, demand }
     };
     for (rule, is_valid) in [
-        (of_class("basic", Demand::Approvals(Approvals { require: quorum(1, "treasury") })), true),
+        (of_class("basic", RuleEffect::Approvals(Approvals { require: quorum(1, "treasury") })), true),
         (
             of_class(
                 "professional",
-                Demand::Approvals(Approvals { require: quorum(2, "treasury") }),
+                RuleEffect::Approvals(Approvals { require: quorum(2, "treasury") }),
             ),
             false,
         ),
-        (of_class("basic", Demand::Permit), false),
-        (of_class("professional", Demand::Permit), true),
+        (of_class("basic", RuleEffect::Permit), false),
+        (of_class("professional", RuleEffect::Permit), true),
     ] {
         let change = policy::propose(&ledger, proposal_id(9), |policy| policy.rules.push(rule));
         if is_valid {
@@ -252,13 +252,13 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
-    let demand = Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s: DAY_S });
+    let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
     policy.rules.push(PolicyRule { id: label("travel-rule"), scope, demand });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    let checks = checks_of(&ledger.state, &About::Deposit(deposit)).unwrap();
-    assert!(checks.contains_key(&Check::TravelRule));
+    let checks = checks_of(&ledger.state, &ScreeningSubject::Deposit(deposit)).unwrap();
+    assert!(checks.contains_key(&ScreeningCheck::TravelRule));
 }
 
 /// Vendors add levels.

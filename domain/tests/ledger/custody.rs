@@ -8,7 +8,7 @@ use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, Network,
     ProposalId, ErrorCode, State, Stream, Token,
     account::ActiveAccount,
-    clearance::About,
+    clearance::ScreeningSubject,
     clearance_status, decide,
     deposit::{Credited, Deposit, DepositEvent, DepositSeen},
     policy::{ComplianceRules, KeepYears, ListRules, Policy},
@@ -277,7 +277,7 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
             sample: None,
         });
     });
-    let clearing = |state: &State| clearance_status(state, &About::Deposit(coins), now).unwrap();
+    let clearing = |state: &State| clearance_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
     assert!(
         matches!(clearing(&state), ClearanceStatus::Waits(_)),
         "nobody knows who sent the token"

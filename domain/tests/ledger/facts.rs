@@ -9,7 +9,7 @@ use crate::{
 };
 use strongroom_domain::{
     Amount, Command, DepositId, DifferenceId, Network, PersonId, ErrorCode,
-    deposit::{DepositSeen, Origin},
+    deposit::{DepositSeen, DepositOrigin},
     price::Quoted,
     proposal::CreditDifference,
     reconciliation::{DifferenceFound, DifferenceResolved},
@@ -129,7 +129,7 @@ fn only_a_quorum_turns_a_difference_into_a_deposit() {
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     assert_eq!(claimed(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
-    let seen = DepositSeen { origin: Origin::Difference, place, ..usual };
+    let seen = DepositSeen { origin: DepositOrigin::Difference, place, ..usual };
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
 }
 

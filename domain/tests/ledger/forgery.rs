@@ -5,16 +5,16 @@ use crate::{bookings, commands::*, ledger::*, names::*};
 use serde_json::Value;
 use std::{iter, sync::OnceLock};
 use strongroom_domain::{
-    Command, Event, ProposalId, Recorded, Stream, Timestamp,
-    audit::{Audited, Violation},
+    Command, Event, ProposalId, RecordedEntry, Stream, Timestamp,
+    audit::{VerifiedState, Violation},
     charter::NEWEST_EDITION,
     decide,
 };
 use uuid::Uuid;
 
 /// A log with a changed policy and a booking, with confirmed and failed transfers, and with one under way.
-fn history() -> &'static [Recorded] {
-    static HISTORY: OnceLock<Vec<Recorded>> = OnceLock::new();
+fn history() -> &'static [RecordedEntry] {
+    static HISTORY: OnceLock<Vec<RecordedEntry>> = OnceLock::new();
     HISTORY.get_or_init(|| {
         let mut ledger = TestLedger::funded();
         let proposal = ProposalId(Uuid::from_u128(0x9a));
@@ -40,11 +40,11 @@ fn history() -> &'static [Recorded] {
 
 /// Links the entries after these, and reads them as a signer does.
 fn read_on<'a>(
-    before: &Audited,
-    entries: impl IntoIterator<Item = &'a Recorded>,
-) -> Result<Audited, Violation> {
+    before: &VerifiedState,
+    entries: impl IntoIterator<Item = &'a RecordedEntry>,
+) -> Result<VerifiedState, Violation> {
     let mut audited = before.clone();
-    for Recorded { time, command, events, .. } in entries {
+    for RecordedEntry { time, command, events, .. } in entries {
         audited.extend(&entry(audited.head(), *time, command, events))?;
     }
     Ok(audited)
@@ -109,14 +109,14 @@ fn altered(command: &Command) -> impl Iterator<Item = (String, Command)> {
 
 /// Writes a log again with another value in one of these commands, and the events that follow from it.
 /// Then a signature in this entry or a later one must be wrong.
-pub(crate) fn check_cannot_be_altered(history: &[Recorded], is_chosen: fn(&Command) -> bool) {
-    let mut before = Audited::default();
+pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&Command) -> bool) {
+    let mut before = VerifiedState::default();
     for (place, recorded) in history.iter().enumerate() {
         let chosen = Some(&recorded.command).filter(|command| is_chosen(command));
         for (path, command) in chosen.into_iter().flat_map(altered) {
             let decided = decide(before.state(), command.clone(), recorded.time);
             let Ok(events) = decided else { continue };
-            let forged = Recorded { command, events, ..recorded.clone() };
+            let forged = RecordedEntry { command, events, ..recorded.clone() };
             let read = read_on(&before, iter::once(&forged).chain(&history[place + 1..]));
             assert!(read.is_err(), "another {path} passed: {:?}", forged.command);
         }
@@ -126,7 +126,7 @@ pub(crate) fn check_cannot_be_altered(history: &[Recorded], is_chosen: fn(&Comma
 
 #[test]
 fn the_unchanged_log_is_accepted() {
-    let audited = read_on(&Audited::default(), history()).unwrap();
+    let audited = read_on(&VerifiedState::default(), history()).unwrap();
     let now = history().last().unwrap().time;
     assert!(audited.authorised(transfer(5), 1, now).is_ok());
 }
@@ -150,9 +150,9 @@ fn what_people_and_signers_decide_cannot_be_altered() {
 
 #[test]
 fn a_changed_command_needs_the_events_that_follow_from_it() {
-    let mut audited = Audited::default();
+    let mut audited = VerifiedState::default();
     for recorded in history() {
-        let Recorded { time, command, events, .. } = recorded;
+        let RecordedEntry { time, command, events, .. } = recorded;
         for (path, other) in altered(command) {
             let forged = entry(audited.head(), *time, &other, events);
             let is_accepted = audited.clone().extend(&forged).is_ok();
@@ -191,9 +191,9 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
 
 #[test]
 fn the_events_of_a_command_cannot_be_changed() {
-    let mut audited = Audited::default();
+    let mut audited = VerifiedState::default();
     for recorded in history() {
-        let Recorded { time, command, events, .. } = recorded;
+        let RecordedEntry { time, command, events, .. } = recorded;
         for others in other_events(events) {
             let forged = entry(audited.head(), *time, command, &others);
             assert!(audited.clone().extend(&forged).is_err(), "{command:?} gave {others:?}");
@@ -204,7 +204,7 @@ fn the_events_of_a_command_cannot_be_changed() {
 
 #[test]
 fn no_entry_can_be_left_out() {
-    let mut before = Audited::default();
+    let mut before = VerifiedState::default();
     // The last entry is an attempt. Without it there is nothing to sign.
     for (place, left_out) in history().iter().enumerate().take(history().len() - 1) {
         let read = read_on(&before, &history()[place + 1..]);
@@ -215,10 +215,10 @@ fn no_entry_can_be_left_out() {
 
 #[test]
 fn no_entry_can_be_written_a_second_time() {
-    let mut audited = Audited::default();
+    let mut audited = VerifiedState::default();
     for (place, recorded) in history().iter().enumerate() {
         audited.extend(recorded).unwrap();
-        for Recorded { command, events, .. } in &history()[..=place] {
+        for RecordedEntry { command, events, .. } in &history()[..=place] {
             let twice = entry(audited.head(), recorded.time, command, events);
             let read = audited.clone().extend(&twice);
             assert!(read.is_err(), "{command:?} again after entry {}", place + 1);
@@ -228,7 +228,7 @@ fn no_entry_can_be_written_a_second_time() {
 
 #[test]
 fn entries_come_in_order_and_time_never_runs_backwards() {
-    let mut audited = Audited::default();
+    let mut audited = VerifiedState::default();
     audited.extend(&history()[0]).unwrap();
     let skipped = audited.clone().extend(&history()[2]);
     let first = history()[0].head.position;

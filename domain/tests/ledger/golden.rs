@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::PathBuf};
 use strongroom_domain::{
-    Command, DecodeError, Digest, Event, Position, ProposalId, Recorded, Unreadable,
+    Command, DecodeError, Digest, Event, Position, ProposalId, RecordedEntry, Unreadable,
     account::AccountEvent,
     charter::CharterEvent,
     clearance::ClearanceEvent,
@@ -76,7 +76,7 @@ fn stored(name: &str) -> Vec<u8> {
 }
 
 /// Reads a payload as every reader of a log does.
-fn read(payload: &[u8]) -> Result<Recorded, Unreadable> {
+fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
     let entry = EntryRef {
         position: Position::FIRST,
         time: "2026-11-22T12:00:00.000000Z".parse().unwrap(),
@@ -84,7 +84,7 @@ fn read(payload: &[u8]) -> Result<Recorded, Unreadable> {
         payload_root: Digest::ZERO,
         prev: Digest::ZERO,
     };
-    Recorded::read(&entry, Digest::ZERO, payload).map_err(|error| error.reason)
+    RecordedEntry::read(&entry, Digest::ZERO, payload).map_err(|error| error.reason)
 }
 
 /// Returns a payload with a stored command, or with a stored event after any command.
@@ -99,7 +99,7 @@ fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
 }
 
 /// The entries of several logs, which together have every command and every type of event.
-pub(crate) fn histories() -> Vec<Vec<Recorded>> {
+pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let mut ledger = TestLedger::funded();
     let put = |ledger: &mut TestLedger, command| drop(ledger.execute(command).unwrap());
     for (n, wallet, change) in [(1, LTC_WALLET, Some(7_000)), (2, ETH_WALLET, None)] {
@@ -374,8 +374,8 @@ proptest! {
         let mut payload = payload(name, &stored(name));
         let at = at.index(payload.len());
         payload[at] = byte;
-        if let Ok(Recorded { command, events, .. }) = read(&payload) {
-            prop_assert_eq!(Recorded::payload(&command, &events).unwrap(), payload);
+        if let Ok(RecordedEntry { command, events, .. }) = read(&payload) {
+            prop_assert_eq!(RecordedEntry::payload(&command, &events).unwrap(), payload);
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
 };
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
-    Recorded, audit::Audited, charter::NEWEST_EDITION, policy::Kind, proposal::Subject,
+    RecordedEntry, audit::VerifiedState, charter::NEWEST_EDITION, policy::EffectKind, proposal::Subject,
 };
 
 /// Returns the file with the logs that this build writes.
@@ -24,9 +24,9 @@ fn logs_of_this_build() -> String {
     let mut lines = BTreeMap::new();
     for log in logs {
         let mut leaves = Vec::new();
-        for Recorded { head, time, command, events } in log {
+        for RecordedEntry { head, time, command, events } in log {
             leaves.push(head.leaf.0);
-            let payload = String::from_utf8(Recorded::payload(&command, &events).unwrap()).unwrap();
+            let payload = String::from_utf8(RecordedEntry::payload(&command, &events).unwrap()).unwrap();
             lines.insert(leaves.clone(), format!("{} {time} {payload}\n", head.position.get()));
         }
     }
@@ -50,7 +50,7 @@ fn stored_logs() -> BTreeMap<String, String> {
 
 fn audit(name: &str, text: &str) {
     // The state after each entry of the current log, by its position.
-    let mut states = vec![Audited::default()];
+    let mut states = vec![VerifiedState::default()];
     for (number, line) in (1..).zip(text.lines()) {
         let (position, rest) = line.split_once(' ').unwrap();
         let (time, payload) = rest.split_once(' ').unwrap();
@@ -71,7 +71,7 @@ fn stored_logs_are_decided_as_when_they_were_written() {
         audit(name, text);
     }
     // A kind that no stored log has could change unnoticed.
-    let rules = Kind::ALL.iter().map(|kind| format!("\"{}\"", kind.id()));
+    let rules = EffectKind::ALL.iter().map(|kind| format!("\"{}\"", kind.id()));
     let proposals = Subject::NAMES.iter().map(|name| format!("\"subject\":{{\"{name}\""));
     let is_missing = |part: &String| !logs.values().any(|text| text.contains(part));
     let missing: Vec<_> = rules.chain(proposals).filter(is_missing).collect();

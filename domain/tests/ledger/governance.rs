@@ -6,9 +6,9 @@ use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, Event, PersonId, ProposalId, ErrorCode,
-    approval_key::{ApprovalKey, Evidence},
+    approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    charter::{Governance, Machine, OutsideWitness, PeopleChange, Person, Role, Witnessing},
+    charter::{Governance, ServiceAccount, OutsideWitness, PeopleChange, Person, Role, Witnessing},
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
     statement::Answer,
@@ -86,7 +86,7 @@ fn sha256(bytes: &[u8]) -> [u8; 32] {
 }
 
 /// What passkey `n` signs for a text, on a page of `origin`.
-fn assertion(n: u8, text: &str, origin: &str) -> Evidence {
+fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
     let challenge = URL_SAFE_NO_PAD.encode(sha256(text.as_bytes()));
     let client_data = format!(
         r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{origin}","crossOrigin":false}}"#
@@ -96,7 +96,7 @@ fn assertion(n: u8, text: &str, origin: &str) -> Evidence {
     let mut signed = authenticator_data.clone();
     signed.extend(sha256(client_data.as_bytes()));
     let signature: Signature = secret(n).sign(&signed);
-    Evidence::Assertion {
+    VoteEvidence::Assertion {
         authenticator_data: Bytes(authenticator_data),
         client_data: Bytes(client_data.into_bytes()),
         signature: Bytes(signature.to_der().as_bytes().to_vec()),
@@ -107,7 +107,7 @@ fn answer_with(
     n: u128,
     approver: PersonId,
     key: Bytes,
-    evidence: Evidence,
+    evidence: VoteEvidence,
     answer: Answer,
 ) -> Command {
     Command::AnswerProposal { proposal: proposal_id(n), answer, approver, key, evidence }
@@ -255,8 +255,8 @@ fn log_keys_stay_while_a_proof_of_reserves_is_open() {
     refused(&crate::reserves::looked_at(), new_log_keys(), ErrorCode::ReservesState);
 }
 
-fn machine(roles: &[Role]) -> Machine {
-    Machine {
+fn machine(roles: &[Role]) -> ServiceAccount {
+    ServiceAccount {
         id: BOT,
         key: public(&key_of(BOT.0)),
         roles: roles.iter().copied().collect(),
@@ -273,7 +273,7 @@ fn a_machine_can_request_but_never_approve() {
         refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::CharterInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
-        let machine = Machine { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
+        let machine = ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
         refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::CharterInvalid);
     }
     change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
@@ -399,7 +399,7 @@ fn passkeys_and_tokens_can_approve_too() {
     assert!(matches!(&done[0], Event::Proposal(ProposalEvent::Approved(_))), "{done:?}");
     let text = ledger.statement(proposal_id(3), DAN, yes);
     let signature: Signature = secret(4).sign(text.as_bytes());
-    let evidence = Evidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
+    let evidence = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
     ledger.execute(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
     assert!(!charter_in_force(&ledger).people.contains_key(&COM));
 }
@@ -639,7 +639,7 @@ fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.
     let text = ledger.statement(proposal_id(1), CAT, Answer::Approve);
-    let others = Evidence::Signature { signature: sign(&key_of(DAN.0), &text) };
+    let others = VoteEvidence::Signature { signature: sign(&key_of(DAN.0), &text) };
     let answer = answer_with(1, CAT, public(&key_of(CAT.0)), others, Answer::Approve);
     ledger.refused(answer, ErrorCode::ApprovalSignature);
     let answer = answer_with(1, CAT, point(3), assertion(3, &text, ORIGIN), Answer::Approve);
@@ -660,7 +660,7 @@ fn a_payment_is_bound_to_its_statement() {
     ] {
         assert!(text.contains(was), "{was} is not in\n{text}");
         let key = key_of(ANN.0);
-        let evidence = Evidence::Signature { signature: sign(&key, &text.replace(was, is)) };
+        let evidence = VoteEvidence::Signature { signature: sign(&key, &text.replace(was, is)) };
         let proposal = transfer_proposal(1);
         let answer = Answer::Approve;
         let approver = ANN;

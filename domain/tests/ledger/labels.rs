@@ -11,22 +11,22 @@ use crate::{
 };
 use strongroom_domain::{
     Command, ErrorCode,
-    labels::Labelled,
+    labels::LabelTarget,
     proposal::{Rename, Subject},
     statement::Answer,
 };
 
-const WALLET: Labelled = Labelled::Wallet(LTC_WALLET);
+const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
 
-fn change_label(labelled: Labelled, text: &str) -> Command {
+fn change_label(labelled: LabelTarget, text: &str) -> Command {
     Command::ChangeLabel { labelled, label: label(text), person: MAKER }
 }
 
-fn rename(labelled: Labelled, text: &str) -> Subject {
+fn rename(labelled: LabelTarget, text: &str) -> Subject {
     Rename { labelled, label: label(text) }.into()
 }
 
-fn label_of(ledger: &TestLedger, labelled: Labelled) -> Option<String> {
+fn label_of(ledger: &TestLedger, labelled: LabelTarget) -> Option<String> {
     ledger.state.labels.of(labelled).map(ToString::to_string)
 }
 
@@ -55,8 +55,8 @@ fn one_person_labels_a_wallet_and_a_quorum_renames_it() {
 fn one_person_renames_a_client() {
     let mut ledger = TestLedger::with_officers();
     for client in ["Example Ltd", "Example plc"] {
-        ledger.execute(change_label(Labelled::Client(CLIENT), client)).unwrap();
-        assert_eq!(label_of(&ledger, Labelled::Client(CLIENT)).unwrap(), client);
+        ledger.execute(change_label(LabelTarget::Client(CLIENT), client)).unwrap();
+        assert_eq!(label_of(&ledger, LabelTarget::Client(CLIENT)).unwrap(), client);
     }
 }
 
@@ -64,10 +64,10 @@ fn one_person_renames_a_client() {
 fn no_two_wallets_in_use_have_the_same_label() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot")).unwrap();
-    ledger.refused(change_label(Labelled::Wallet(ETH_WALLET), "Hot"), ErrorCode::LabelState);
-    let same = propose(&ledger, 1, rename(Labelled::Wallet(ETH_WALLET), "Hot"));
+    ledger.refused(change_label(LabelTarget::Wallet(ETH_WALLET), "Hot"), ErrorCode::LabelState);
+    let same = propose(&ledger, 1, rename(LabelTarget::Wallet(ETH_WALLET), "Hot"));
     ledger.refused(same, ErrorCode::LabelState);
-    ledger.execute(change_label(Labelled::Account(LTC_ACCOUNT), "Hot")).unwrap();
+    ledger.execute(change_label(LabelTarget::Account(LTC_ACCOUNT), "Hot")).unwrap();
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_signer_has_the_label_that_its_founders_signed() {
     let mut charter = charter_with_officers();
     let first = &mut charter.signers[0];
     first.label = Some(label("Zurich 1"));
-    let signer = Labelled::Signer(first.id);
+    let signer = LabelTarget::Signer(first.id);
     let mut ledger = TestLedger::new(charter.clone());
     assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
     ledger.refused(change_label(signer, "Geneva"), ErrorCode::LabelState);
@@ -88,7 +88,7 @@ fn a_signer_has_the_label_that_its_founders_signed() {
 fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
-    ledger.execute(change_label(Labelled::Client(CLIENT), "Example Ltd")).unwrap();
+    ledger.execute(change_label(LabelTarget::Client(CLIENT), "Example Ltd")).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let before = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
     for line in [
@@ -98,7 +98,7 @@ fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     ] {
         assert!(before.contains(&line), "{line}: {before}");
     }
-    ledger.execute(change_label(Labelled::Client(CLIENT), "Somebody else")).unwrap();
+    ledger.execute(change_label(LabelTarget::Client(CLIENT), "Somebody else")).unwrap();
     ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts"))).unwrap();
     same_text("approve-rename.v1.txt", &ledger.statement(proposal_id(1), ANN, Answer::Approve));
     ledger.approve(proposal_id(1), &[ANN, BEN]);

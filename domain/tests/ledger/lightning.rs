@@ -25,12 +25,12 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
-        Approvals, Demand, Destination, FeeCap, LimitPer, OwnNode, PolicyRule, Scope, Upkeep,
+        Approvals, RuleEffect, Destination, FeeCap, LimitPer, OwnNode, PolicyRule, Scope, Upkeep,
         Velocity, VelocityLimit, WalletCeiling,
     },
     proposal::{CreditDifference, Subject},
     reconciliation::{DifferenceFound, DifferenceKind},
-    transfer::{AttemptAuthorised, Lapsed, Move, MoveRequested},
+    transfer::{AttemptAuthorised, Lapsed, InternalTransfer, MoveRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;
@@ -131,22 +131,22 @@ fn rule_the_node(ledger: &mut TestLedger) {
             (
                 "two-agree-btc",
                 Scope { assets: [BTC].into(), ..everything() },
-                Demand::Approvals(Approvals { require: quorum(2, "board") }),
+                RuleEffect::Approvals(Approvals { require: quorum(2, "board") }),
             ),
             (
                 "fee-btc",
                 everything(),
-                Demand::FeeCap(FeeCap { asset: BTC, max: Amount::new(10_000) }),
+                RuleEffect::FeeCap(FeeCap { asset: BTC, max: Amount::new(10_000) }),
             ),
             (
                 "node-ceiling",
                 Scope { wallets: [NODE].into(), ..everything() },
-                Demand::WalletCeiling(ceiling),
+                RuleEffect::WalletCeiling(ceiling),
             ),
             (
                 "a-day",
                 Scope { networks: [LIGHTNING].into(), ..everything() },
-                Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
+                RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
             ),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
@@ -215,7 +215,7 @@ fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
 fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
     let internal =
-        Move { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new(), allows: None };
+        InternalTransfer { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -536,7 +536,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
             intent: Intent { includes_fee: true, ..right.intent.clone() },
             ..right.clone()
         },
-        MoveRequested { internal: Move { to: VAULT, ..right.internal.clone() }, ..right.clone() },
+        MoveRequested { internal: InternalTransfer { to: VAULT, ..right.internal.clone() }, ..right.clone() },
     ] {
         ledger.refused(Command::RequestMove(wrong), ErrorCode::OwnNode);
     }

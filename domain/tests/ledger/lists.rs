@@ -13,8 +13,8 @@ use crate::{
 };
 use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Digest, ErrorCode, Timestamp,
-    charter::Signed,
-    clearance::{About, Check, Party},
+    charter::ServiceAccountSignature,
+    clearance::{ScreeningSubject, ScreeningCheck, Party},
     clearance_status,
     deposit::{Deposit, DepositSeen, WithheldOutcome},
     lists::ListRead,
@@ -60,13 +60,13 @@ fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
         removed: [].into(),
         rest: 0,
         after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
-        signed: Signed { machine: SERVER, at: ledger.now, signature: no_signature() },
+        signed: ServiceAccountSignature { machine: SERVER, at: ledger.now, signature: no_signature() },
     }
 }
 
 fn signed(read: ListRead) -> Command {
     let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
-    Command::ReadList(ListRead { signed: Signed { signature, ..read.signed.clone() }, ..read })
+    Command::ReadList(ListRead { signed: ServiceAccountSignature { signature, ..read.signed.clone() }, ..read })
 }
 
 /// Adds addresses to the list.
@@ -199,7 +199,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     ledger.refused(before, ErrorCode::ListInvalid);
     ledger.wait(60);
     let right = read(&ledger, &[]);
-    let at = |at: Timestamp| Signed { at, ..right.signed.clone() };
+    let at = |at: Timestamp| ServiceAccountSignature { at, ..right.signed.clone() };
     for (wrong, reason) in [
         (
             ListRead { published: "2026-11-01T00:00:00.000000Z".parse().unwrap(), ..right.clone() },
@@ -216,7 +216,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
         assert_eq!(refusal.rule, ErrorCode::ListInvalid, "{reason}");
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ClearanceInvalid);
-    let machine = Signed { machine: COM, ..right.signed.clone() };
+    let machine = ServiceAccountSignature { machine: COM, ..right.signed.clone() };
     ledger.refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
 }
 
@@ -251,8 +251,8 @@ fn credit(deposit: DepositId) -> Command {
 
 /// Whom the deposit is waiting for because of the lists.
 fn waits_on(ledger: &TestLedger, deposit: DepositId) -> Option<Party> {
-    match clearance_status(&ledger.state, &About::Deposit(deposit), ledger.now).unwrap() {
-        ClearanceStatus::Waits(waits) => waits.get(&Check::Lists).copied(),
+    match clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap() {
+        ClearanceStatus::Waits(waits) => waits.get(&ScreeningCheck::Lists).copied(),
         ClearanceStatus::Clear => None,
         ClearanceStatus::Refused(refusal) => panic!("{refusal}"),
     }
@@ -267,7 +267,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&ledger, deposit), None);
-    let lists = ask_officers(&ledger, 1, About::Deposit(deposit), Check::Lists);
+    let lists = ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
     ledger.refused(lists, ErrorCode::ClearanceInvalid);
     ledger.wait(2 * FRESH_S);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Service));
@@ -280,12 +280,12 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
 #[test]
 fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     let mut ledger = book_with_sanctions_list();
-    demand(&mut ledger, "travel-rule", Check::TravelRule);
+    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     read_list(&mut ledger, &[SENDER]);
     for n in 9..12 {
         let deposit = arrive(&mut ledger, n, Some(&[SENDER]));
-        let clearing = clearance_status(&ledger.state, &About::Deposit(deposit), ledger.now);
-        assert_eq!(clearing, Ok(ClearanceStatus::Waits([(Check::Lists, Party::People)].into())));
+        let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
+        assert_eq!(clearing, Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into())));
     }
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
@@ -299,7 +299,7 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     let deposit = arrive(&mut ledger, 9, Some(&["rltc1qother", SENDER]));
     assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
-    ledger.execute(ask_officers(&ledger, 1, About::Deposit(deposit), Check::Lists)).unwrap();
+    ledger.execute(ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
     ledger.approve(proposal_id(1), &[CAT]);
@@ -326,10 +326,10 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
 #[test]
 fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
     let mut ledger = book_with_sanctions_list();
-    demand(&mut ledger, "travel-rule", Check::TravelRule);
+    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
-    let clearing = clearance_status(&ledger.state, &About::Deposit(deposit), ledger.now);
-    let waits = [(Check::TravelRule, Party::Service), (Check::Lists, Party::People)];
+    let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
+    let waits = [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::People)];
     assert_eq!(clearing, Ok(ClearanceStatus::Waits(waits.into())));
 }
 
@@ -338,7 +338,7 @@ fn a_deposit_with_unknown_senders_needs_two_officers() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, None);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
-    ledger.execute(ask_officers(&ledger, 1, About::Deposit(deposit), Check::Lists)).unwrap();
+    ledger.execute(ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(credit(deposit)).unwrap();
     assert!(is_credited(&ledger, deposit));

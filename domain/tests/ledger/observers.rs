@@ -21,11 +21,11 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, Intent,
-    LogId, Network, PersonId, Recorded, ErrorCode, Timestamp, Token,
-    charter::{Governance, Machine, PeopleChange, Role, Signed},
+    LogId, Network, PersonId, RecordedEntry, ErrorCode, Timestamp, Token,
+    charter::{Governance, ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
     check_deposit_observed,
-    clearance::{About, Answered, Check, Verdict},
-    deposit::{BlockRef, DepositSeen, Origin, WithheldOutcome},
+    clearance::{ScreeningSubject, Answered, ScreeningCheck, ScreeningVerdict},
+    deposit::{BlockRef, DepositSeen, DepositOrigin, WithheldOutcome},
     fact_content,
     key::{CeremonyPlan, Protocol},
     missing_observers,
@@ -51,8 +51,8 @@ const OFFICERS_PROPOSAL: u128 = 0xe2;
 /// The number of any other proposal of a test.
 const OTHER_PROPOSAL: u128 = 0xe3;
 
-fn machine(id: PersonId, roles: &[Role]) -> Machine {
-    Machine {
+fn machine(id: PersonId, roles: &[Role]) -> ServiceAccount {
+    ServiceAccount {
         id,
         key: public(&key_of(id.0)),
         roles: roles.iter().copied().collect(),
@@ -63,7 +63,7 @@ fn machine(id: PersonId, roles: &[Role]) -> Machine {
 }
 
 fn observer_rule(id: &str, observers: u8) -> PolicyRule {
-    rule(id, Cleared { check: Check::Observers(observers), max_age_s: 86_400 })
+    rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
 }
 
 /// Enrols three observers, and demands two of them everywhere.
@@ -103,7 +103,7 @@ fn observed_book() -> TestLedger {
 fn observation_text(
     ledger: &TestLedger,
     log: LogId,
-    signed: &Signed,
+    signed: &ServiceAccountSignature,
     facts: &[ChainFact],
 ) -> String {
     let with_content = |fact: &ChainFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
@@ -111,13 +111,13 @@ fn observation_text(
     statement::observation(log, signed, &contents)
 }
 
-fn unsigned(observer: PersonId, at: Timestamp) -> Signed {
-    Signed { machine: observer, at, signature: no_signature() }
+fn unsigned(observer: PersonId, at: Timestamp) -> ServiceAccountSignature {
+    ServiceAccountSignature { machine: observer, at, signature: no_signature() }
 }
 
-fn sign_facts(ledger: &TestLedger, log: LogId, signed: Signed, facts: &[ChainFact]) -> Observation {
+fn sign_facts(ledger: &TestLedger, log: LogId, signed: ServiceAccountSignature, facts: &[ChainFact]) -> Observation {
     let signature = sign(&key_of(signed.machine.0), &observation_text(ledger, log, &signed, facts));
-    Observation { facts: facts.iter().copied().collect(), signed: Signed { signature, ..signed } }
+    Observation { facts: facts.iter().copied().collect(), signed: ServiceAccountSignature { signature, ..signed } }
 }
 
 /// Returns an observer's signed statement that its nodes show the same as this book.
@@ -442,7 +442,7 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
         DepositSeen { senders: Some([address("0xHarmless")].into()), ..ether_deposit() },
         DepositSeen { block: BlockRef { height: 8, ..block(9) }, ..ether_deposit() },
         DepositSeen { block: BlockRef { hash: block(8).hash, ..block(9) }, ..ether_deposit() },
-        DepositSeen { origin: Origin::Coinbase, ..ether_deposit() },
+        DepositSeen { origin: DepositOrigin::Coinbase, ..ether_deposit() },
     ] {
         let mut forged_book = ledger.clone();
         assert_eq!(ChainFact::Deposit(see(&mut forged_book, forged)), fact);
@@ -524,7 +524,7 @@ fn an_altered_or_postdated_observation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_fact = ChainFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
     let honest = observation(&ledger, FIRST, &[fact]);
-    let in_other_name = Signed { machine: SECOND, ..honest.signed.clone() };
+    let in_other_name = ServiceAccountSignature { machine: SECOND, ..honest.signed.clone() };
     for altered in [
         Observation { signed: in_other_name, ..honest.clone() },
         Observation { facts: [fact, other_fact].into(), ..honest },
@@ -825,9 +825,9 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
 fn compliance_cannot_answer_the_check_of_observers() {
     let mut ledger = with_observers(book_with_compliance_server());
     let deposit = see(&mut ledger, ether_deposit());
-    let about = About::Deposit(deposit);
-    let check = Check::Observers(2);
-    let usual = signed_by_server(&ledger, ledger.now, about.clone(), Verdict::Clear);
+    let about = ScreeningSubject::Deposit(deposit);
+    let check = ScreeningCheck::Observers(2);
+    let usual = signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
     let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
     ledger.refused(Command::AnswerCheck(answered), ErrorCode::ClearanceInvalid);
     ledger.refused(ask_officers(&ledger, OFFICERS_PROPOSAL, about, check), ErrorCode::ClearanceInvalid);
@@ -940,7 +940,7 @@ fn newest_entry_bytes(ledger: &TestLedger, actor: Actor) -> usize {
         payload_root: Digest::ZERO,
         prev: Digest::ZERO,
     };
-    let payload = Recorded::payload(&recorded.command, &recorded.events).unwrap();
+    let payload = RecordedEntry::payload(&recorded.command, &recorded.events).unwrap();
     header.encode().unwrap().len() + payload.len()
 }
 

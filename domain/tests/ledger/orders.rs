@@ -14,7 +14,7 @@ use strongroom_domain::{
     TransferId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Answer,
-    transfer::{Move, MoveRequested},
+    transfer::{InternalTransfer, MoveRequested},
 };
 use uuid::Uuid;
 
@@ -197,7 +197,7 @@ fn a_move_between_our_wallets_has_no_reference() {
     let intent = order(&ledger);
     let to = LTC_WALLET;
     let internal =
-        Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
+        InternalTransfer { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
     let requested = MoveRequested { intent: intent.clone(), internal };
     ledger.refused(Command::RequestMove(requested), ErrorCode::Reference);
     let proposal = transfer_proposal(1);

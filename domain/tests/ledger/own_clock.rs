@@ -5,8 +5,8 @@
 use crate::{genesis::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, ErrorCode, Timestamp,
-    policy::{Day, Delay, Demand, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
-    usage::{Late, Requested, Sight},
+    policy::{Day, Delay, RuleEffect, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
+    usage::{LateRequests, CountedRequest, SeenAt},
 };
 
 const DAY: u64 = 86_400;
@@ -21,7 +21,7 @@ fn book_with_rule(rule: PolicyRule) -> TestLedger {
 
 /// Returns the rule by which a signer refuses transfer `n`, besides the other requests in `late`.
 /// `arrived_at` is `None` if this request wasn't late.
-fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &Late) -> Option<ErrorCode> {
+fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &LateRequests) -> Option<ErrorCode> {
     ledger
         .audited
         .demand_by_own_clock(transfer(n), arrived_at, late)
@@ -30,12 +30,12 @@ fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &Lat
 }
 
 /// Notes that a transfer existed for certain only since `from`.
-fn note(late: &mut Late, ledger: &TestLedger, n: u8, from: Timestamp) {
+fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
     let request = ledger.state.transfers[&transfer(n)].request().unwrap();
     let intent = request.intent.clone();
     let time = request.at.unwrap();
     let client = request.client.unwrap();
-    let requested = Requested {
+    let requested = CountedRequest {
         transfer: intent.transfer,
         time,
         wallet: intent.wallet,
@@ -50,7 +50,7 @@ fn note(late: &mut Late, ledger: &TestLedger, n: u8, from: Timestamp) {
     late.note(
         &ledger.state.usage,
         requested,
-        Sight { position: n.into(), dated: time, from },
+        SeenAt { position: n.into(), dated: time, from },
         from,
     );
 }
@@ -65,7 +65,7 @@ fn requests_that_arrive_together_count_in_one_window() {
     ledger.wait(DAY + 3_600);
     ledger.start_signing(2, LTC_WALLET, 1_000);
     ledger.authorised(2, 1).unwrap();
-    let mut late = Late::default();
+    let mut late = LateRequests::default();
     let now = ledger.now;
     assert_eq!(refusal(&ledger, 2, None, &late), None);
     for n in [1, 2] {
@@ -74,7 +74,7 @@ fn requests_that_arrive_together_count_in_one_window() {
     assert_eq!(refusal(&ledger, 1, Some(now), &late), None, "it was the first");
     assert_eq!(refusal(&ledger, 2, Some(now), &late), Some(ErrorCode::SignerClock));
     // The same if only the one before arrived late.
-    let mut only_first = Late::default();
+    let mut only_first = LateRequests::default();
     note(&mut only_first, &ledger, 1, now);
     assert_eq!(refusal(&ledger, 2, None, &only_first), Some(ErrorCode::SignerClock));
     // A window later it doesn't count any more.
@@ -84,14 +84,14 @@ fn requests_that_arrive_together_count_in_one_window() {
 #[test]
 fn a_late_request_is_judged_at_the_time_when_it_arrived() {
     // Every minute of the day but the last.
-    let hours = Demand::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
+    let hours = RuleEffect::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
     let mut ledger = book_with_rule(rule("hours", hours));
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let midnight =
         Timestamp::from_micros((ledger.now.micros() / 86_400_000_000 + 1) * 86_400_000_000);
     let last_minute = Timestamp::from_micros(midnight.micros() - 1);
-    assert_eq!(refusal(&ledger, 1, Some(midnight), &Late::default()), None);
-    let refused = refusal(&ledger, 1, Some(last_minute), &Late::default());
+    assert_eq!(refusal(&ledger, 1, Some(midnight), &LateRequests::default()), None);
+    let refused = refusal(&ledger, 1, Some(last_minute), &LateRequests::default());
     assert_eq!(refused, Some(ErrorCode::SignerClock));
 }
 
@@ -102,7 +102,7 @@ fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
     ledger.wait(60);
     let command = ledger.attempt(1, 1);
     ledger.execute(command).unwrap();
-    let late = Late::default();
+    let late = LateRequests::default();
     let waits = |arrived_at| ledger.audited.demand_by_own_clock(transfer(1), arrived_at, &late);
     assert_eq!(waits(None), Ok(0), "its date is taken on trust");
     assert_eq!(waits(Some(ledger.now)), Ok(60));

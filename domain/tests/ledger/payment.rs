@@ -267,7 +267,7 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
         answer: with,
         approver: ANN,
         key: public(key),
-        evidence: strongroom_domain::approval_key::Evidence::Signature {
+        evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
             signature: sign(key, text),
         },
     };
@@ -285,7 +285,7 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
         answer: Answer::Approve,
         approver: ANN,
         key: public(&mine),
-        evidence: strongroom_domain::approval_key::Evidence::Signature {
+        evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
             signature: Bytes(vec![0; 63]),
         },
     };

@@ -13,10 +13,10 @@ use std::{
     sync::OnceLock,
 };
 use strongroom_domain::{
-    Amount, Command, Event, PersonId, ProposalId, Recorded, ErrorCode, State, Stream, WalletId,
+    Amount, Command, Event, PersonId, ProposalId, RecordedEntry, ErrorCode, State, Stream, WalletId,
     account::LedgerAccount,
     judge,
-    policy::{Delay, Demand, Policy},
+    policy::{Delay, RuleEffect, Policy},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
     statement::Answer,
@@ -126,7 +126,7 @@ fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
     policy.version += 1;
     match which {
         0 => policy.rules.push(rule("all-wait", Delay { seconds: 300 })),
-        1 => policy.rules.retain(|rule| !matches!(rule.demand, Demand::Delay(_))),
+        1 => policy.rules.retain(|rule| !matches!(rule.demand, RuleEffect::Delay(_))),
         _ => drop(policy.destinations.pop()),
     }
     policy
@@ -223,7 +223,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
                 answer: Answer::Approve,
                 approver: who,
                 key: public(&key_of(who.0)),
-                evidence: strongroom_domain::approval_key::Evidence::Signature {
+                evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
                     signature: sign(&key_of(with.0), &text),
                 },
             }
@@ -268,7 +268,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
 }
 
 /// Returns a transfer's request and approvers, read from the events alone.
-fn approvals(history: &[Recorded], n: u8) -> (Option<&Requested>, BTreeSet<PersonId>) {
+fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<PersonId>) {
     let mut requested = None;
     let mut approvers = BTreeSet::new();
     for (stream, event) in history.iter().flat_map(|recorded| &recorded.events) {
@@ -380,7 +380,7 @@ fn run(steps: Vec<Step>) -> TestLedger {
 }
 
 /// Opens a proof of reserves before the random steps, and returns what it counts then and after them.
-fn counted_before_and_after(history: &[Recorded]) -> (Claims, Claims) {
+fn counted_before_and_after(history: &[RecordedEntry]) -> (Claims, Claims) {
     let (before, after) = history.split_at(funded().history.len());
     let mut state = State::default();
     for recorded in before {
@@ -453,7 +453,7 @@ fn the_random_steps_reach_every_end() {
             prop::collection::vec(step(), 100..120).new_tree(&mut runner).unwrap().current();
         let ledger = run(steps);
         ends.extend(ledger.state.transfers.values().map(Transfer::name));
-        events.extend(ledger.history.iter().flat_map(Recorded::each).map(|each| each.event.kind()));
+        events.extend(ledger.history.iter().flat_map(RecordedEntry::each).map(|each| each.event.kind()));
     }
     for reentry in [
         "deposit.seen-again",

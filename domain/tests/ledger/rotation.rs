@@ -9,8 +9,8 @@ use strongroom_domain::{
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
-    transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested, Transfer},
-    wallet::{AddressDerived, Coin, Funds, OutPoint, Rotation, Tier},
+    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, Transfer},
+    wallet::{AddressDerived, Utxo, Funds, OutPoint, Rotation, Tier},
 };
 use uuid::Uuid;
 
@@ -117,7 +117,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
         fees_from: rotation.fees_from,
         fee_cap: rotation.fee_cap,
     };
-    let internal = Move {
+    let internal = InternalTransfer {
         from: AddressPath::OWN,
         to: rotation.successor,
         rotation: Some(approved.map_or(rotation_proposal(1), |approved| approved.proposal)),
@@ -232,7 +232,7 @@ fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
         unreachable!()
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
-    let change = vec![Coin::new(confirmed.outpoint(), confirmed.paid, path)];
+    let change = vec![Utxo::new(confirmed.outpoint(), confirmed.paid, path)];
     ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalMove);
     ledger.execute(arrived(1, amount)).unwrap();
 }
@@ -284,7 +284,7 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         change(&mut other.intent);
         other
     };
-    let internal = |change: &dyn Fn(&mut Move)| {
+    let internal = |change: &dyn Fn(&mut InternalTransfer)| {
         let mut other = right.clone();
         change(&mut other.internal);
         other

@@ -5,7 +5,7 @@ use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck}
 use strongroom_domain::{
     Amount, ClientId, Command, Event, Network, ProposalId, ErrorCode, Timestamp, decide,
     policy::{
-        Approvals, Compromise, Day, Delay, Demand, Destination, Hours, LimitPer, Measure,
+        Approvals, Compromise, Day, Delay, RuleEffect, Destination, Hours, LimitPer, Measure,
         OnCompromise, Policy, PolicyRule, Scope, Step, Tiers, Velocity, VelocityLimit,
     },
     price::{Quote, Quoted},
@@ -72,8 +72,8 @@ pub(crate) fn allowed_and_refused() -> TestLedger {
         rule("until-one", Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 780 }),
         rule("all-wait", Delay { seconds: 60 }),
         rule("compromised", Compromise { answer: OnCompromise::Rotate }),
-        for_ether(rule("no-ether", Demand::Forbid)),
-        for_ether(rule("only-ours", Demand::OwnWallets)),
+        for_ether(rule("no-ether", RuleEffect::Forbid)),
+        for_ether(rule("only-ours", RuleEffect::OwnWallets)),
     ]);
     ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
     ask(&mut ledger, 2, 1_000);
@@ -236,7 +236,7 @@ type Change<'a> = (&'a dyn Fn(&mut Policy), ErrorCode);
 
 #[test]
 fn signers_hold_approved_transfers_to_the_present_rules() {
-    let forbids = |policy: &mut Policy| policy.rules.push(rule("no-more", Demand::Forbid));
+    let forbids = |policy: &mut Policy| policy.rules.push(rule("no-more", RuleEffect::Forbid));
     let waits = |policy: &mut Policy| {
         policy.rules.push(rule("all-wait", Delay { seconds: 60 }));
     };

@@ -17,7 +17,7 @@ use strongroom_domain::{
     key::CeremonyPlan,
     planned_change,
     proposal::Subject,
-    signer::{ProgramReport, Running},
+    signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
 };
 use uuid::Uuid;
@@ -26,7 +26,7 @@ const OLD: Digest = Digest([1; 32]);
 const NEW: Digest = Digest([2; 32]);
 
 fn report(ledger: &TestLedger, n: u8, program: Digest) -> ProgramReport {
-    let running = Running { program, hsm: None };
+    let running = SignerBuild { program, hsm: None };
     let text = statement::program(LOG, signer(n), &running, ledger.now);
     let signature = sign(&key_of(signer(n).0), &text);
     ProgramReport { running, enclave: None, at: ledger.now, signature }
@@ -69,8 +69,8 @@ fn a_report_is_bound_to_its_signer_log_and_content() {
     for wrong in [
         report(&ledger, 2, OLD),
         ProgramReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
-        ProgramReport { running: Running { program: NEW, hsm: None }, ..right.clone() },
-        ProgramReport { running: Running { program: OLD, hsm: Some(label("x")) }, ..right.clone() },
+        ProgramReport { running: SignerBuild { program: NEW, hsm: None }, ..right.clone() },
+        ProgramReport { running: SignerBuild { program: OLD, hsm: Some(label("x")) }, ..right.clone() },
         ProgramReport { at: right.at.plus_seconds(1), ..right.clone() },
         ProgramReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {

@@ -2,7 +2,7 @@
 
 use crate::{golden::histories, ledger::WithoutContentCheck as _};
 use std::collections::BTreeSet;
-use strongroom_domain::{Digest, State, audit::Audited};
+use strongroom_domain::{Digest, State, audit::VerifiedState};
 
 #[test]
 fn a_snapshot_gives_the_replayed_state_after_every_entry() {
@@ -27,13 +27,13 @@ fn a_snapshot_gives_the_replayed_state_after_every_entry() {
 fn an_audit_continues_from_a_snapshot_after_every_entry() {
     let mut tried = BTreeSet::new();
     for history in histories() {
-        let mut audited = Audited::default();
+        let mut audited = VerifiedState::default();
         for recorded in &history {
             audited.extend(recorded).unwrap();
             if tried.insert((recorded.head.leaf, recorded.time)) {
                 let written = serde_json::to_vec(&audited).unwrap();
                 // The next entries are judged by what was read.
-                let read: Audited = serde_json::from_slice(&written).unwrap();
+                let read: VerifiedState = serde_json::from_slice(&written).unwrap();
                 assert!(read == audited, "not the same after {recorded:?}");
                 audited = read;
             }

@@ -14,10 +14,10 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
     PersonId, Position,
     approval_key::ApprovalKey,
-    charter::{CharterText, Governance, Machine, PeopleChange, Person, Resumption, Role},
+    charter::{CharterText, Governance, ServiceAccount, PeopleChange, Person, Resumption, Role},
     freeze::{self, FreezeScope},
     key::{CeremonyPlan, Halted},
-    policy::{Allowlist, Demand, Destination, FeeCap, Policy, PolicyRule, Scope, Visits},
+    policy::{Allowlist, RuleEffect, Destination, FeeCap, Policy, PolicyRule, Scope, Visits},
     proposal::{
         Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseFeeCap, ReleaseKey,
         Subject, Unfreeze,
@@ -102,15 +102,15 @@ fn the_statement_for_a_policy_shows_what_would_change() {
     let label = label("new-desk");
     policy.destinations.remove(0);
     policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
-    policy.rules.retain(|rule| !matches!(rule.demand, Demand::Delay(_)));
+    policy.rules.retain(|rule| !matches!(rule.demand, RuleEffect::Delay(_)));
     for rule in &mut policy.rules {
-        if let Demand::Allowlist(Allowlist { cooling_off_s }) = &mut rule.demand {
+        if let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = &mut rule.demand {
             *cooling_off_s = 7_200;
         }
     }
     let id = crate::names::label("no-ether");
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    policy.rules.push(PolicyRule { id, scope, demand: Demand::Forbid });
+    policy.rules.push(PolicyRule { id, scope, demand: RuleEffect::Forbid });
     policy.prices = None;
     same_text("approve-policy-change.v1.txt", &asks(&mut ledger, Subject::PolicyChange(policy)));
 }
@@ -147,7 +147,7 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
         rp_id: "custody.example".to_owned(),
         origin: "https://custody.example".to_owned(),
     };
-    let machine = Machine {
+    let machine = ServiceAccount {
         id: EVA,
         key: public(&key_of(EVA.0)),
         roles: [Role::Initiator].into(),

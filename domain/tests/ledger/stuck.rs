@@ -8,16 +8,16 @@
 use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, Recorded, Refusal,
+    AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, RecordedEntry, Refusal,
     ErrorCode, Spends, WalletId,
     account::LedgerAccount,
-    policy::{Demand, LimitPer, Velocity, VelocityLimit},
+    policy::{RuleEffect, LimitPer, Velocity, VelocityLimit},
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap, Subject},
     transfer::{
         Abandoned, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
         ReturnAuthorised, ReturnPurpose,
     },
-    wallet::{Balance, Coin, Funds, OutPoint},
+    wallet::{Balance, Utxo, Funds, OutPoint},
 };
 use uuid::Uuid;
 
@@ -67,10 +67,10 @@ pub(crate) fn sign(n: u8, attempt: u32) -> Command {
     Command::RecordSigned { transfer: transfer(n), signed }
 }
 
-pub(crate) fn change(n: u8, attempt: u32, amount: u128) -> Vec<Coin> {
+pub(crate) fn change(n: u8, attempt: u32, amount: u128) -> Vec<Utxo> {
     let outpoint = OutPoint { txid: transaction_id(n, attempt).into(), vout: 0 };
     let path = AddressPath { branch: Branch::Change, index: 0 };
-    vec![Coin::new(outpoint, Amount::new(amount), path)]
+    vec![Utxo::new(outpoint, Amount::new(amount), path)]
 }
 
 pub(crate) fn confirm_attempt(
@@ -78,7 +78,7 @@ pub(crate) fn confirm_attempt(
     attempt: u32,
     child: Option<u32>,
     fee: u128,
-    change: Vec<Coin>,
+    change: Vec<Utxo>,
 ) -> Command {
     let confirmed = Confirmed {
         attempt,
@@ -92,7 +92,7 @@ pub(crate) fn confirm_attempt(
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change }
 }
 
-pub(crate) fn cancelled(n: u8, attempt: u32, fee: u128, change: Vec<Coin>) -> Command {
+pub(crate) fn cancelled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
     let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(n), fee };
@@ -204,7 +204,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     ledger.execute(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
 }
 
-pub(crate) fn history() -> Vec<Recorded> {
+pub(crate) fn history() -> Vec<RecordedEntry> {
     let mut ledger = TestLedger::funded();
     play(&mut ledger, 1);
     pay_and_broadcast(&mut ledger, 9, ETH_WALLET);
@@ -258,7 +258,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let mut ledger = TestLedger::on(Network::TRON);
     let max =
         VelocityLimit::Amount { asset: Network::TRON.native_asset(), units: Amount::new(50_000) };
-    let a_day = Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
+    let a_day = RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     enact(&mut ledger, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
     ledger.start_signing(1, ETH_WALLET, 50_000);

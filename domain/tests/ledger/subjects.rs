@@ -11,20 +11,20 @@ use crate::{
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp,
-    charter::Signed,
+    charter::ServiceAccountSignature,
     statement,
     subjects::{
         self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, JournalSealed, Purpose,
     },
 };
 
-fn by_server(at: Timestamp) -> Signed {
-    Signed { machine: SERVER, at, signature: no_signature() }
+fn by_server(at: Timestamp) -> ServiceAccountSignature {
+    ServiceAccountSignature { machine: SERVER, at, signature: no_signature() }
 }
 
 fn signed(done: subjects::Command) -> Command {
     let signature = sign(&key_of(SERVER.0), &statement::personal_data(LOG, &done));
-    let signed = Signed { signature, ..done.signed().clone() };
+    let signed = ServiceAccountSignature { signature, ..done.signed().clone() };
     Command::RecordSubject(done.with(signed))
 }
 

@@ -5,7 +5,7 @@
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
     Command, KeyId, Network, ProposalId, Refusal, ErrorCode, SignerId, WalletId,
-    charter::{CharterText, Link, SignerChange},
+    charter::{CharterText, SignerConnectivity, SignerChange},
     key::{Joining, KeyChange},
     proposal::Subject,
     wallet::Tier,
@@ -24,7 +24,7 @@ fn proposal_id(n: u128) -> ProposalId {
 pub(crate) fn institution(offline: &[u8], change: impl FnOnce(&mut CharterText)) -> TestLedger {
     let mut charter = charter();
     for n in offline {
-        charter.signers[usize::from(*n) - 1].link = Link::Offline;
+        charter.signers[usize::from(*n) - 1].link = SignerConnectivity::Offline;
     }
     change(&mut charter);
     TestLedger::new(charter)

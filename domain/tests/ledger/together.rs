@@ -12,7 +12,7 @@ use crate::{
 };
 use strongroom_domain::{
     Command, Event, MAX_TOGETHER, PersonId, ProposalId, ErrorCode,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     charter::PeopleChange,
     proposal::{ProposalEvent, Subject},
     statement::Answer,
@@ -41,7 +41,7 @@ fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
 /// An approval of the proposals, with the approver's signature over any text.
 fn signed_over(text: &str, proposals: &[ProposalId], approver: PersonId) -> Command {
     let key = key_of(approver.0);
-    let evidence = Evidence::Signature { signature: sign(&key, text) };
+    let evidence = VoteEvidence::Signature { signature: sign(&key, text) };
     Command::ApproveTogether {
         proposals: proposals.to_vec(),
         approver,

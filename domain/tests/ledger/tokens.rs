@@ -13,7 +13,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Asset, ClientId, Command, DepositId, FreezeId, Intent,
-    ProposalId, ErrorCode, Sums, Token,
+    ProposalId, ErrorCode, AssetAmounts, Token,
     account::LedgerAccount,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
@@ -103,7 +103,7 @@ fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
     (claim.total.units(), claim.pending().units())
 }
 
-fn wallet(ledger: &TestLedger) -> Sums {
+fn wallet(ledger: &TestLedger) -> AssetAmounts {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
     let own = balance.at(AddressPath::OWN);
     own.assets.iter().map(|(asset, balance)| (*asset, balance.amount)).collect()
@@ -151,7 +151,7 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
     );
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
     assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
-    let left = Sums::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
+    let left = AssetAmounts::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
     assert_eq!(wallet(&ledger), left);
     ledger.execute(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(

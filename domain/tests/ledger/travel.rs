@@ -15,7 +15,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
-    clearance::{About, Answered, Check, Proof, Verdict},
+    clearance::{ScreeningSubject, Answered, ScreeningCheck, AddressOwnershipProof, ScreeningVerdict},
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, WithheldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
@@ -200,12 +200,12 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
     assert_eq!(counterparties.at_host(&right.host, right.review_by), None, "its review is overdue");
 }
 
-fn own(ledger: &TestLedger, proof: Option<Proof>) -> Command {
+fn own(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
     let network = LTC.network();
     let address = address(SENDER);
-    let about = About::Address { network, address, client: CLIENT };
-    let answered = signed_by_server(ledger, ledger.now, about, Verdict::Clear);
-    let answered = Answered { check: Check::Ownership, proof, ..answered };
+    let about = ScreeningSubject::Address { network, address, client: CLIENT };
+    let answered = signed_by_server(ledger, ledger.now, about, ScreeningVerdict::Clear);
+    let answered = Answered { check: ScreeningCheck::Ownership, proof, ..answered };
     Command::AnswerCheck(sign_answer(ledger, answered))
 }
 
@@ -231,7 +231,7 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let at = ledger.now;
     let proof =
-        || Some(Proof::Message { at, nonce: Uuid::from_u128(1), signature: "H3…".to_owned() });
+        || Some(AddressOwnershipProof::Message { at, nonce: Uuid::from_u128(1), signature: "H3…".to_owned() });
     ledger.refused(own(&ledger, None), ErrorCode::ClearanceInvalid);
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);

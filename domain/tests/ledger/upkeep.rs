@@ -19,7 +19,7 @@ use strongroom_domain::{
     key::{CeremonyPlan, Protocol},
     observation::ChainFact,
     policy::Upkeep,
-    transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested},
+    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
 use uuid::Uuid;
@@ -111,7 +111,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         fee_cap: Amount::new(fee_cap),
     };
     let internal =
-        Move { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new(), allows: None };
+        InternalTransfer { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -310,7 +310,7 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         change(&mut other.intent);
         other
     };
-    let internal = |change: &dyn Fn(&mut Move)| {
+    let internal = |change: &dyn Fn(&mut InternalTransfer)| {
         let mut other = right.clone();
         change(&mut other.internal);
         other
@@ -385,7 +385,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { includes_fee: true, destination: change, ..intent };
     let internal =
-        Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
+        InternalTransfer { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
     let joined = MoveRequested { intent, internal };
     ledger.refused(Command::RequestMove(joined.clone()), ErrorCode::InternalMove);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {

@@ -15,7 +15,7 @@ use strongroom_domain::{
     charter::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
-    signer::{Quarantined, Running, Visited},
+    signer::{Quarantined, SignerBuild, Visited},
     statement,
     wallet::Tier,
 };
@@ -30,7 +30,7 @@ fn visited(ledger: &TestLedger, number: u32) -> Visited {
         at: ledger.now,
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
-        running: Running { program: Digest([1; 32]), hsm: None },
+        running: SignerBuild { program: Digest([1; 32]), hsm: None },
         answers: vec![(order, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })

@@ -3,7 +3,7 @@
 use crate::{commands::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, ErrorCode,
-    proposal::{ProposedTransfer, Subject, Unusual},
+    proposal::{ProposedTransfer, Subject, TransferAnomaly},
 };
 
 const LARGE: u128 = WAITS_ABOVE + 1;
@@ -65,13 +65,13 @@ fn approvers_are_told_what_is_unusual() {
         }
     };
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(told(&ledger, 1), [Unusual::FirstPayment]);
+    assert_eq!(told(&ledger, 1), [TransferAnomaly::FirstPayment]);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     for (n, amount, expected) in [
         (2, 1_000, vec![]),
-        (3, 1_001, vec![Unusual::LargestAmount { so_far: Amount::new(1_000) }]),
+        (3, 1_001, vec![TransferAnomaly::LargestAmount { so_far: Amount::new(1_000) }]),
     ] {
         let request = ledger.request(n, LTC_WALLET, amount);
         ledger.execute(request).unwrap();

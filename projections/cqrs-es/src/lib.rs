@@ -54,7 +54,7 @@ use std::time::Duration;
 use cqrs_es::event_sink::EventSink;
 use cqrs_es::{Aggregate, DomainEvent, EventEnvelope, Query, View};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
-use strongroom_domain::{Event, Position, Recorded, RecordedEvent, Stream, UnreadableEntry};
+use strongroom_domain::{Event, Position, RecordedEntry, RecordedEvent, Stream, UnreadableEntry};
 use strongroom_store::ledger::{Chain, ChainError};
 use strongroom_store::{PAGE_LIMIT, RawLog, ReadError};
 
@@ -138,7 +138,7 @@ impl Events {
             }
             for row in page {
                 let entry = self.chain.extend(&row.entry, &row.payload)?;
-                let recorded = Recorded::read(&entry, self.chain.head().leaf, &row.payload)?;
+                let recorded = RecordedEntry::read(&entry, self.chain.head().leaf, &row.payload)?;
                 for event in recorded.each() {
                     let sequence = self.sequences.entry(event.stream).or_default();
                     *sequence += 1;

@@ -17,7 +17,7 @@ use strongroom_cqrs_es::LedgerEvent;
 use strongroom_cqrs_es::domain::account::{
     Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
 };
-use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, Recorded, Stream};
+use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, RecordedEntry, Stream};
 use strongroom_cqrs_es::store::{AppendLog, SqliteLog};
 use strongroom_store_testkit::MemoryLog;
 use strongroom_store_testkit::append_payloads;
@@ -73,7 +73,7 @@ async fn append(log: &impl AppendLog, events: Vec<(Stream, Event)>) {
     // Reports don't decide again, so any command will do.
     let command =
         Command::VetoProposal { proposal: ANY.parse().unwrap(), person: ANY.parse().unwrap() };
-    let payload = Recorded::payload(&command, &events).unwrap();
+    let payload = RecordedEntry::payload(&command, &events).unwrap();
     log.append(append_payloads(log.head(), [payload])).await.unwrap();
 }
 

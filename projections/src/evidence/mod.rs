@@ -16,7 +16,7 @@ use crate::{
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fs, io, path::Path};
-use strongroom_domain::{Bytes, Digest, Recorded, Timestamp, approval_key::ApprovalKey};
+use strongroom_domain::{Bytes, Digest, RecordedEntry, Timestamp, approval_key::ApprovalKey};
 use strongroom_eventlog::{Frontier, TreeHead};
 
 /// How many entries of each control an auditor is asked to look at.
@@ -106,7 +106,7 @@ impl Evidence {
     }
 
     /// Adds the next entry of a log that the caller has verified, unless it is from after the period.
-    pub fn push(&mut self, recorded: &Recorded, actor: &str) -> Result<(), RunError> {
+    pub fn push(&mut self, recorded: &RecordedEntry, actor: &str) -> Result<(), RunError> {
         if recorded.time >= self.period.to {
             return Ok(());
         }

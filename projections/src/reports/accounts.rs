@@ -5,7 +5,7 @@ use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
     account::{AccountEvent as E, JournalEntry, LedgerAccount},
-    labels::Labelled,
+    labels::LabelTarget,
 };
 
 /// The two sides of an account in double-entry bookkeeping.
@@ -73,7 +73,7 @@ pub static HOLDS: Report = Report {
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Some((Labelled::Account(id), label)) = happened.new_label() {
+    if let Some((LabelTarget::Account(id), label)) = happened.new_label() {
         return rows.update(&[&id], label);
     }
     let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {

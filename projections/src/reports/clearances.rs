@@ -4,7 +4,7 @@ use crate::{Column, Report};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
-    clearance::{About, Author, ClearanceEvent, Party},
+    clearance::{ScreeningSubject, ScreeningAuthor, ClearanceEvent, Party},
 };
 
 pub static CLEARANCES: Report = Report {
@@ -62,13 +62,13 @@ pub static CLEARANCES: Report = Report {
         };
         let none = || Value::Null;
         let (transaction, deposit, address, client) = match &answered.about {
-            About::Transfer(id) => (json!(id), none(), none(), none()),
-            About::Deposit(id) => (none(), json!(id), none(), none()),
-            About::Address { address, client, .. } => (none(), none(), json!(address), json!(client)),
+            ScreeningSubject::Transfer(id) => (json!(id), none(), none(), none()),
+            ScreeningSubject::Deposit(id) => (none(), json!(id), none(), none()),
+            ScreeningSubject::Address { address, client, .. } => (none(), none(), json!(address), json!(client)),
         };
         let (until, proposal) = match &answered.author {
-            Author::Server { until, .. } => (json!(until), Value::Null),
-            Author::Officers { proposal } => (Value::Null, json!(proposal)),
+            ScreeningAuthor::Server { until, .. } => (json!(until), Value::Null),
+            ScreeningAuthor::Officers { proposal } => (Value::Null, json!(proposal)),
         };
         rows.insert(json!({
             "recorded_at": happened.time, "transaction": transaction, "deposit": deposit,

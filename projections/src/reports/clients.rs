@@ -6,7 +6,7 @@ use strongroom_domain::{
     Event,
     account::AccountEvent,
     clients::{ClientEvent, ClientStatus},
-    labels::Labelled,
+    labels::LabelTarget,
 };
 
 pub static CLIENTS: Report = Report {
@@ -53,7 +53,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         (opened.client, json!({}))
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = happened.event {
         (set.client, status_columns(&set.status))
-    } else if let Some((Labelled::Client(client), label)) = happened.new_label() {
+    } else if let Some((LabelTarget::Client(client), label)) = happened.new_label() {
         (client, label)
     } else {
         return Ok(());

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
     charter::{CharterEvent, SignerChange},
-    labels::Labelled,
-    signer::{Running, SignerEvent as E},
+    labels::LabelTarget,
+    signer::{SignerBuild, SignerEvent as E},
 };
 
 pub static SIGNERS: Report = Report {
@@ -91,7 +91,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             SignerChange::Enrol(_) => Ok(()),
         };
     }
-    if let Some((Labelled::Signer(id), label)) = happened.new_label() {
+    if let Some((LabelTarget::Signer(id), label)) = happened.new_label() {
         return rows.update(&[&id], label);
     }
     let (Stream::Signer(id), Event::Signer(event)) = (happened.stream, happened.event) else {
@@ -128,6 +128,6 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     }
 }
 
-fn set_running(rows: &Rows<'_>, signer: SignerId, running: &Running) -> Result<(), FoldError> {
+fn set_running(rows: &Rows<'_>, signer: SignerId, running: &SignerBuild) -> Result<(), FoldError> {
     rows.update(&[&signer], json!({ "program": running.program, "hsm": running.hsm }))
 }

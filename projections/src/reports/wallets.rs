@@ -7,7 +7,7 @@ use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,
     account::{AccountEvent, JournalEntry, LedgerAccount},
-    labels::Labelled,
+    labels::LabelTarget,
     wallet::WalletEvent,
 };
 
@@ -129,7 +129,7 @@ const BEYOND_GAP: &str = "branch = 'deposit' AND number >= 20 AND NOT EXISTS (
 const _: () = assert!(GAP_LIMIT == 20, "BEYOND_GAP and the description contain this number");
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Some((Labelled::Wallet(id), label)) = happened.new_label() {
+    if let Some((LabelTarget::Wallet(id), label)) = happened.new_label() {
         return rows.update(&[&id], label);
     }
     match (happened.stream, happened.event) {

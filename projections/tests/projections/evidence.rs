@@ -8,10 +8,10 @@ use strongroom_chains_testkit::{
     ids::{LTC, SECURITY_OFFICER, signer, transfer},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, Event, Head, PersonId, Recorded, Stream,
+    Bytes, Command, Digest, Event, Head, PersonId, RecordedEntry, Stream,
     key::{BackedUp, EpochAdvanced, KeyEvent, Retired},
     reserves::Aborted,
-    signer::Running,
+    signer::SignerBuild,
 };
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
@@ -178,7 +178,7 @@ fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     // Signer 4 has Ethereum's key in its HSM. Signer 1 has an HSM too, but its share is in software.
     for signer in [1, 4] {
         let hsm = Some("Maker Model 7.8".to_owned().try_into().unwrap());
-        let running = Running { program: Digest::of(b"a program"), hsm };
+        let running = SignerBuild { program: Digest::of(b"a program"), hsm };
         ledger.report_build(signer, running, None);
     }
     let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
@@ -205,7 +205,7 @@ fn backup_shards_count_until_their_key_is_retired() {
         let events = vec![(Stream::Key(LTC.key()), Event::Key(event))];
         // The tables of keys read only events, so any command will do.
         let command = reach_signer(LOG, signer(1), ledger.now);
-        evidence.push(&Recorded { head, time: ledger.now, command, events }, "test").unwrap();
+        evidence.push(&RecordedEntry { head, time: ledger.now, command, events }, "test").unwrap();
         ["backup-shards-are-separated", "old-backup-shards-are-accounted-for"].map(|id| {
             let control = controls().into_iter().filter(|control| control.id == id).collect();
             evidence.report(control, None, None).unwrap().controls[0].exceptions_found.len()

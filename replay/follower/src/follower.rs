@@ -10,7 +10,7 @@ use std::{
     thread,
     time::Duration,
 };
-use strongroom_domain::{Digest, Head, Recorded, State, charter::CharterInForce};
+use strongroom_domain::{Digest, Head, RecordedEntry, State, charter::CharterInForce};
 use strongroom_eventlog::{
     EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::Pair,
     leaf_hash,
@@ -64,7 +64,7 @@ pub trait CopyStorage {
 
 /// An entry that obeys every rule.
 pub struct Verified {
-    pub recorded: Recorded,
+    pub recorded: RecordedEntry,
     pub actor: String,
     /// The entry's exact text.
     pub entry: String,
@@ -179,7 +179,7 @@ impl<K: CopyStorage> Follower<K> {
             verifier.extend(&entry, &payload)?;
             verifier.tree()
         };
-        let recorded = Recorded::read(&parsed, leaf, &payload)?;
+        let recorded = RecordedEntry::read(&parsed, leaf, &payload)?;
         let actor = parsed.actor.to_owned();
         // Both are JSON, so they are UTF-8.
         let text = |bytes| String::from_utf8(bytes).map_err(|error| malformed(&error));

@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Recorded, State, Timestamp, TransferId,
+    RecordedEntry, State, Timestamp, TransferId,
     charter::{CharterInForce, Cosignatures},
 };
 use strongroom_replay::{Fault, Finding, Verifier, ledger_account};
@@ -43,7 +43,7 @@ fn parse_moment(text: &str) -> Result<Moment, &'static str> {
 
 impl AsOf {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let is_later = |recorded: &Recorded| match self.moment {
+        let is_later = |recorded: &RecordedEntry| match self.moment {
             Moment::Position(position) => recorded.head.position.get() > position,
             Moment::Time(time) => recorded.time > time,
         };

@@ -6,7 +6,7 @@ use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
-    Digest, PersonId, Timestamp, approval_key::Evidence as ApprovalEvidence,
+    Digest, PersonId, Timestamp, approval_key::VoteEvidence as ApprovalEvidence,
     charter::CharterInForce, statement,
 };
 use strongroom_projections::evidence::{

@@ -8,7 +8,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     Amount, Command, Date,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     proposal::{Booking, Subject},
     statement::Answer,
     statement_together,
@@ -125,7 +125,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let text = statement_together(&ledger.state, &proposals, approver).unwrap();
     let secret = key_of(approver.0);
     let signature = sign(&secret, &text);
-    let evidence = Evidence::Signature { signature: signature.clone() };
+    let evidence = VoteEvidence::Signature { signature: signature.clone() };
     let key = public(&secret);
     ledger.run(Command::ApproveTogether { proposals, approver, key, evidence });
     let dir = LogDir::new(&ledger).await;

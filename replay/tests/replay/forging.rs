@@ -15,9 +15,9 @@ use strongroom_chains_testkit::{
     },
 };
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, Event, Recorded, Stream,
+    Amount, Branch, Bytes, Command, Event, RecordedEntry, Stream,
     account::AccountEvent,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     proposal::ProposalEvent,
     transfer::{AttemptSigned, TransferEvent},
 };
@@ -34,12 +34,12 @@ fn code(fault: Fault) -> i32 {
 }
 
 /// Changes the first entry with an event of this type, and all hashes. Returns its position and the entries.
-fn forged(pairs: &[Pair], kind: &str, change: impl FnOnce(&mut Recorded)) -> (usize, Vec<Pair>) {
+fn forged(pairs: &[Pair], kind: &str, change: impl FnOnce(&mut RecordedEntry)) -> (usize, Vec<Pair>) {
     let index = find(pairs, kind);
     let mut pairs = pairs.to_vec();
     let mut recorded = decode_entry(&pairs[index]);
     change(&mut recorded);
-    pairs[index].payload = Recorded::payload(&recorded.command, &recorded.events).unwrap();
+    pairs[index].payload = RecordedEntry::payload(&recorded.command, &recorded.events).unwrap();
     (index + 1, rechained(&pairs))
 }
 
@@ -56,7 +56,7 @@ async fn an_approval_needs_its_approvers_signature() {
     let pairs = dir.pairs();
     let other = forged(&pairs, "proposal.approved", |recorded| {
         let Command::AnswerProposal { evidence, .. } = &mut recorded.command else { panic!() };
-        let Evidence::Signature { signature } = evidence else { panic!() };
+        let VoteEvidence::Signature { signature } = evidence else { panic!() };
         signature.0[5] ^= 1;
         let event = &mut recorded.events[0].1;
         let Event::Proposal(ProposalEvent::Approved(approved)) = event else { panic!() };
@@ -113,7 +113,7 @@ async fn a_booking_cannot_leave_out_the_account_that_pays() {
     let last = pairs.last_mut().unwrap();
     let mut booking = decode_entry(last);
     booking.events.retain(|(stream, _)| *stream != Stream::Account(LTC.account()));
-    last.payload = Recorded::payload(&booking.command, &booking.events).unwrap();
+    last.payload = RecordedEntry::payload(&booking.command, &booking.events).unwrap();
     assert_refused(&dir, &(pairs.len(), rechained(&pairs)), Fault::Violation);
 }
 

@@ -6,8 +6,8 @@ use strongroom_chains::equivalent_addresses;
 use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{
     Address, Bytes, Command, Digest, PersonId,
-    charter::{Role, Signed},
-    clients::{Author, ClientStatus, ClientStatusSet},
+    charter::{Role, ServiceAccountSignature},
+    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
     lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
     statement,
@@ -50,10 +50,10 @@ fn import(ledger: &mut TestLedger, folder: &Path, file: &str, added: BTreeSet<Ad
         added,
         removed: BTreeSet::new(),
         rest: 0,
-        signed: Signed { machine, at, signature: Bytes::default() },
+        signed: ServiceAccountSignature { machine, at, signature: Bytes::default() },
     };
     let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
-    let signed = Signed { machine, at, signature };
+    let signed = ServiceAccountSignature { machine, at, signature };
     ledger.run(Command::ReadList(ListRead { signed, ..read }));
 }
 
@@ -97,7 +97,7 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
     let machine = SERVER;
     let at = ledger.now;
     let status = ClientStatus::Active { class: classes[0].clone(), review_by: at };
-    let author = |signature| Author::Server(Signed { machine, at, signature });
+    let author = |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine, at, signature });
     let set = ClientStatusSet {
         client: CLIENT,
         status,

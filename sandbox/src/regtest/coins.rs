@@ -4,7 +4,7 @@
 #![allow(clippy::indexing_slicing, reason = "a missing member is null")]
 
 use serde_json::json;
-use strongroom_domain::Item;
+use strongroom_domain::NftId;
 
 use super::{Anvil, bitcoin_regtest::text};
 
@@ -101,7 +101,7 @@ impl Anvil {
     }
 
     /// Sends an item of [`APES`], or so many of one of [`SWORDS`], from the first account by `safeTransferFrom`.
-    pub fn pay_item(&self, collection: &str, to: &str, item: Item, units: Option<u128>) -> String {
+    pub fn pay_item(&self, collection: &str, to: &str, item: NftId, units: Option<u128>) -> String {
         let (function, rest) = match units {
             None => ("42842e0e", String::new()),
             // The last argument is empty: where it begins, and its length.
@@ -111,12 +111,12 @@ impl Anvil {
     }
 
     /// Sends an item of [`APES`] from the first account by plain `transferFrom`, which no code of the payee can refuse.
-    pub fn pay_item_unsafely(&self, apes: &str, to: &str, item: Item) -> String {
+    pub fn pay_item_unsafely(&self, apes: &str, to: &str, item: NftId) -> String {
         self.call_contract(Some(apes), &format!("23b872dd{}", self.moves(to, item)))
     }
 
     /// The arguments with which an item leaves the first account.
-    fn moves(&self, to: &str, item: Item) -> String {
+    fn moves(&self, to: &str, item: NftId) -> String {
         format!("{}{}{}", word(self.account(0).as_str()), word(to), hex::encode(item.0))
     }
 
@@ -127,7 +127,7 @@ impl Anvil {
     }
 
     /// How many of an item an account has.
-    pub fn item_balance(&self, collection: &str, holder: &str, item: Item) -> u128 {
+    pub fn item_balance(&self, collection: &str, holder: &str, item: NftId) -> u128 {
         let account = word(holder);
         let item = hex::encode(item.0);
         let call = json!({ "to": collection, "data": format!("0x6352211e{item}") });

@@ -12,7 +12,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    ClientId, Digest, PersonId, Timestamp, clearance::About, subjects::Purpose,
+    ClientId, Digest, PersonId, Timestamp, clearance::ScreeningSubject, subjects::Purpose,
 };
 use uuid::Uuid;
 
@@ -40,7 +40,7 @@ pub enum CaseEvent {
         document: Digest,
     },
     /// Compliance officers decide about this payment, whatever its checks find.
-    Stopped(About),
+    Stopped(ScreeningSubject),
     /// An authority got a report.
     Reported {
         to: String,

@@ -13,7 +13,7 @@ use serde_json::json;
 use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
     ClearanceStatus, ClientId, Digest, Timestamp,
-    clearance::{About, Answered, Author, Check, Party, Verdict},
+    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, ScreeningVerdict},
     clearance_status,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
@@ -44,20 +44,20 @@ impl Custody {
     /// for officers, or a case stops it.
     pub(crate) fn apply_reviews(
         &self,
-        about: &About,
-        check: &Check,
-        answer: Verdict,
-    ) -> Result<Verdict, StepError> {
-        if answer != Verdict::Clear {
+        about: &ScreeningSubject,
+        check: &ScreeningCheck,
+        answer: ScreeningVerdict,
+    ) -> Result<ScreeningVerdict, StepError> {
+        if answer != ScreeningVerdict::Clear {
             return Ok(answer);
         }
         let is_reviewed = self.reviews.is_added_or_sampled(&self.log(), about, check)?;
-        Ok(if is_reviewed { Verdict::Waiting(Party::People) } else { answer })
+        Ok(if is_reviewed { ScreeningVerdict::Waiting(Party::People) } else { answer })
     }
 
     /// Lets compliance officers decide about a transfer or deposit, as if it was one of the sample.
-    pub async fn review(&self, about: About) -> Result<(), StepError> {
-        if let About::Transfer(id) = &about
+    pub async fn review(&self, about: ScreeningSubject) -> Result<(), StepError> {
+        if let ScreeningSubject::Transfer(id) = &about
             && !self.read(|state| state.transfers.get(id).is_some_and(is_open))
         {
             let reason = "its transaction is signed already, or it is over: nobody can stop it";
@@ -85,21 +85,21 @@ impl Custody {
             return Ok(());
         }
         // It was cleared before, so this answer replaces the old one. `apply_reviews` makes it wait for officers.
-        self.answer(about, check, Verdict::Clear, record, now.plus_seconds(ANSWER_VALIDITY_S)).await
+        self.answer(about, check, ScreeningVerdict::Clear, record, now.plus_seconds(ANSWER_VALIDITY_S)).await
     }
 
     /// Signs an answer to a check, and has it recorded. The answer counts until `until`. `record` commits to the
     /// evidence.
     pub async fn answer(
         &self,
-        about: About,
-        check: Check,
-        answer: Verdict,
+        about: ScreeningSubject,
+        check: ScreeningCheck,
+        answer: ScreeningVerdict,
         record: Option<Digest>,
         until: Timestamp,
     ) -> Result<(), StepError> {
         let answer = self.apply_reviews(&about, &check, answer)?;
-        let author = Author::Server { until, signed: self.unsigned()?.1 };
+        let author = ScreeningAuthor::Server { until, signed: self.unsigned()?.1 };
         self.record_answer(Answered { about, check, answer, record, proof: None, author }).await
     }
 
@@ -107,7 +107,7 @@ impl Custody {
     pub(crate) async fn record_answer(&self, mut answered: Answered) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
         let text = self.read(|state| statement::clearance(state, log, &answered));
-        if let Author::Server { signed, .. } = &mut answered.author {
+        if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
             *signed = self.sign(signed, &text)?;
         }
         self.record("/api/v1/clearances", &json!({ "answered": answered })).await
@@ -134,7 +134,7 @@ impl Custody {
         status: ClientStatus,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
-        let author = clients::Author::Server(unsigned.clone());
+        let author = clients::ClientStatusAuthor::Server(unsigned.clone());
         let set = ClientStatusSet { client, status, record: None, author };
         let signed = self.sign(&unsigned, &statement::client_status(log, &set))?;
         let body = json!({ "client": client, "status": set.status, "signed": signed });

@@ -27,7 +27,7 @@ use strongroom_api::{
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, PersonId, Refusal, ErrorCode, SubjectId, TransferId, charter::Role,
-    clearance::About, subjects::Purpose,
+    clearance::ScreeningSubject, subjects::Purpose,
 };
 use strongroom_service::clock;
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};
@@ -290,7 +290,7 @@ impl Intake {
             let waiting = state.waiting_transfers.range((client, TransferId(Uuid::nil()))..);
             for (_, transfer) in waiting.take_while(|(payer, _)| *payer == client) {
                 // The job finds it within a minute anyway.
-                let _ = tasks.send(Task::About(About::Transfer(*transfer)));
+                let _ = tasks.send(Task::About(ScreeningSubject::Transfer(*transfer)));
             }
         });
     }

@@ -3,7 +3,7 @@
 
 use crate::private::GENERAL;
 use strongroom_domain::{
-    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::About, transfer::Transfer,
+    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::ScreeningSubject, transfer::Transfer,
 };
 use strongroom_worker::Wakeup;
 use uuid::Uuid;
@@ -24,9 +24,9 @@ pub(crate) struct Payment {
 
 impl Payment {
     /// `None` if it isn't a client's, or if the log's state has forgotten it.
-    pub(crate) fn of(state: &State, about: &About) -> Option<Self> {
+    pub(crate) fn of(state: &State, about: &ScreeningSubject) -> Option<Self> {
         match about {
-            About::Transfer(id) => {
+            ScreeningSubject::Transfer(id) => {
                 let request = state.transfers.get(id)?.request()?;
                 let intent = &request.intent;
                 Some(Self {
@@ -39,7 +39,7 @@ impl Payment {
                     place: None,
                 })
             }
-            About::Deposit(id) => {
+            ScreeningSubject::Deposit(id) => {
                 let seen = state.deposits.get(id)?.seen()?;
                 Some(Self {
                     client: state.accounts.get(&seen.account)?.active().ok()?.client,
@@ -51,17 +51,17 @@ impl Payment {
                     place: Some(seen.place.clone()),
                 })
             }
-            About::Address { .. } => None,
+            ScreeningSubject::Address { .. } => None,
         }
     }
 }
 
 /// Returns the topic of the records about a payment.
-pub(crate) const fn topic_of(about: &About) -> Uuid {
+pub(crate) const fn topic_of(about: &ScreeningSubject) -> Uuid {
     match about {
-        About::Transfer(id) => id.0,
-        About::Deposit(id) => id.0,
-        About::Address { .. } => GENERAL,
+        ScreeningSubject::Transfer(id) => id.0,
+        ScreeningSubject::Deposit(id) => id.0,
+        ScreeningSubject::Address { .. } => GENERAL,
     }
 }
 
@@ -77,10 +77,10 @@ pub(crate) const fn is_open(transfer: &Transfer) -> bool {
 }
 
 /// Returns the payment or address whose checks a new entry may have changed.
-pub(crate) fn changed_by(state: &State, wakeup: Wakeup) -> Option<About> {
+pub(crate) fn changed_by(state: &State, wakeup: Wakeup) -> Option<ScreeningSubject> {
     match wakeup {
-        Wakeup::Entry(Stream::Transfer(id)) => Some(About::Transfer(id)),
-        Wakeup::Entry(Stream::Deposit(id)) => Some(About::Deposit(id)),
+        Wakeup::Entry(Stream::Transfer(id)) => Some(ScreeningSubject::Transfer(id)),
+        Wakeup::Entry(Stream::Deposit(id)) => Some(ScreeningSubject::Deposit(id)),
         Wakeup::Entry(Stream::Clearance(id)) => state.clearances.get(&id)?.about().cloned(),
         Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => None,
     }

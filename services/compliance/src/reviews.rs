@@ -8,7 +8,7 @@ use crate::{desk::Tray, names::rules, private::StoreError, travel::Ids};
 use std::{ops::Bound, path::Path};
 use strongroom_domain::{
     ClearanceStatus, DepositId, Digest, State, Timestamp, checks_of,
-    clearance::{About, Check, Party, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
     clearance_status, newest_answer,
 };
 use strongroom_follower::VerifiedLog;
@@ -25,34 +25,34 @@ pub(crate) struct Reviews {
 }
 
 /// The first check of the policy that officers haven't answered yet.
-pub(crate) fn first_open(state: &State, about: &About) -> Option<Check> {
+pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<ScreeningCheck> {
     // The compliance server's answers count only for a period. An answer without one is from officers.
-    let is_cleared_by_officers = |check: &Check| {
+    let is_cleared_by_officers = |check: &ScreeningCheck| {
         newest_answer(state, about, check)
-            .is_some_and(|newest| newest.answer == Verdict::Clear && newest.period.is_none())
+            .is_some_and(|newest| newest.answer == ScreeningVerdict::Clear && newest.period.is_none())
     };
     checks_of(state, about).ok()?.into_keys().find(|check| !is_cleared_by_officers(check))
 }
 
 /// The payments that aren't over and follow `after`: first deposits, then transfers. The newest transfers come first,
 /// because `State::open_transfers` has each until it is settled, and the old ones rarely wait for officers.
-pub(crate) fn open_payments(state: &State, after: Option<&About>) -> impl Iterator<Item = About> {
+pub(crate) fn open_payments(state: &State, after: Option<&ScreeningSubject>) -> impl Iterator<Item = ScreeningSubject> {
     let (deposit, transfer) = match after {
-        Some(About::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
+        Some(ScreeningSubject::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
         // All deposits come before the transfers.
-        Some(About::Transfer(id)) => {
+        Some(ScreeningSubject::Transfer(id)) => {
             (Bound::Excluded(DepositId(Uuid::max())), Bound::Excluded(*id))
         }
-        Some(About::Address { .. }) | None => (Bound::Unbounded, Bound::Unbounded),
+        Some(ScreeningSubject::Address { .. }) | None => (Bound::Unbounded, Bound::Unbounded),
     };
     let deposits = state.checked_deposits.range((deposit, Bound::Unbounded));
     let transfers = state.open_transfers.range((Bound::Unbounded, transfer)).rev();
-    deposits.copied().map(About::Deposit).chain(transfers.copied().map(About::Transfer))
+    deposits.copied().map(ScreeningSubject::Deposit).chain(transfers.copied().map(ScreeningSubject::Transfer))
 }
 
 /// The checks of a payment that officers must answer, each with the commitment to its evidence.
-pub fn for_officers(state: &State, about: &About, now: Timestamp) -> Vec<(Check, Option<Digest>)> {
-    let newest = |check: &Check| newest_answer(state, about, check);
+pub fn for_officers(state: &State, about: &ScreeningSubject, now: Timestamp) -> Vec<(ScreeningCheck, Option<Digest>)> {
+    let newest = |check: &ScreeningCheck| newest_answer(state, about, check);
     let checks: Vec<_> = match clearance_status(state, about, now) {
         Ok(ClearanceStatus::Waits(waits)) => {
             let checks = waits.into_iter().filter(|(_, on)| *on == Party::People);
@@ -62,12 +62,12 @@ pub fn for_officers(state: &State, about: &About, now: Timestamp) -> Vec<(Check,
         Ok(ClearanceStatus::Refused(_)) => {
             let demanded = checks_of(state, about).unwrap_or_default().into_keys();
             let refused =
-                |check: &Check| newest(check).map(|newest| newest.answer) == Some(Verdict::Refuse);
+                |check: &ScreeningCheck| newest(check).map(|newest| newest.answer) == Some(ScreeningVerdict::Refuse);
             demanded.filter(refused).collect()
         }
         Ok(ClearanceStatus::Clear) | Err(_) => Vec::new(),
     };
-    let with_record = |check: Check| {
+    let with_record = |check: ScreeningCheck| {
         let record = newest(&check).and_then(|newest| newest.record);
         (check, record)
     };
@@ -80,7 +80,7 @@ impl Reviews {
     }
 
     /// Has officers decide about this check, whatever it finds.
-    pub(crate) fn add(&self, about: &About, check: &Check) -> Result<(), StoreError> {
+    pub(crate) fn add(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Result<(), StoreError> {
         self.checks.put(about.id(), check)
     }
 
@@ -89,8 +89,8 @@ impl Reviews {
     pub(crate) fn is_added_or_sampled(
         &self,
         log: &VerifiedLog,
-        about: &About,
-        check: &Check,
+        about: &ScreeningSubject,
+        check: &ScreeningCheck,
     ) -> Result<bool, StoreError> {
         // An error must not count as a missing file, because a payment that a case stops could go on.
         if let Some(stored) = self.checks.get(about.id())? {

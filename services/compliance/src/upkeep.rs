@@ -15,12 +15,12 @@ use std::{
 };
 use strongroom_domain::{
     ClientId, Date, Digest, State, SubjectId, Timestamp,
-    charter::{Role, Signed},
+    charter::{Role, ServiceAccountSignature},
     clients::ClientStatus,
     policy::Label,
     subjects::{
         BackupKeyDestroyed, Command, Erased, ErasureDeferred, ErasureReason, JournalSealed,
-        Purpose, Subjects,
+        Purpose, DataSubjects,
     },
 };
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
@@ -126,7 +126,7 @@ fn purposes_due(
 
 /// Whether people must be reminded to restore a backup as a test. `tested` is the day of the newest key under which one
 /// was read.
-fn is_backup_test_due(subjects: &Subjects, tested: Option<Date>, today: Date) -> bool {
+fn is_backup_test_due(subjects: &DataSubjects, tested: Option<Date>, today: Date) -> bool {
     // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
     let can_be_unreadable = subjects.oldest_backup() > Timestamp::EPOCH;
     // The server seals its journal from its first day on.
@@ -278,7 +278,7 @@ impl PersonalDataJob {
         }
         let (_, signed) = self.custody.unsigned()?;
         let final_by = self.desk.run(move |desk| Ok(desk.store.final_by(now))).await?;
-        let signed = Signed { at: now, ..signed };
+        let signed = ServiceAccountSignature { at: now, ..signed };
         let erased = Erased { subject, purposes: purposes.clone(), reason, final_by, signed };
         // First in the log, so that a crash or a restore can't bring the data back.
         self.custody.record_subject(Command::Erase(erased)).await?;
@@ -378,8 +378,8 @@ mod tests {
     fn the_first_backup_test_is_due_after_three_weeks() {
         let first_day = Date::of("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
-        let signed = Signed { machine: PersonId(Uuid::nil()), at, signature: Bytes(Vec::new()) };
-        let mut subjects = Subjects::default();
+        let signed = ServiceAccountSignature { machine: PersonId(Uuid::nil()), at, signature: Bytes(Vec::new()) };
+        let mut subjects = DataSubjects::default();
         let mut record = |command| {
             for event in subjects.decide(command).unwrap() {
                 subjects.evolve(&event, at).unwrap();

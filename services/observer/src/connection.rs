@@ -17,7 +17,7 @@ use std::{
 };
 use strongroom_domain::{
     Bytes, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
-    charter::Signed,
+    charter::ServiceAccountSignature,
     observation::{ChainFact, Observation},
     statement,
 };
@@ -179,18 +179,18 @@ impl CustodyConnection {
     }
 
     /// Returns the log's id, and who signs when. The signature is still missing.
-    pub fn unsigned(&self) -> Result<(LogId, Signed), StepError> {
+    pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
         let log = self.read(|state| state.charter.in_force().map(|charter| charter.log));
         let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string()))?;
         let machine = self.0.machine;
         let at = self.now();
-        Ok((log, Signed { machine, at, signature: Bytes::default() }))
+        Ok((log, ServiceAccountSignature { machine, at, signature: Bytes::default() }))
     }
 
     /// Signs `text` with this service account's key, and returns `unsigned` with the signature.
-    pub fn sign(&self, unsigned: &Signed, text: &str) -> Result<Signed, StepError> {
+    pub fn sign(&self, unsigned: &ServiceAccountSignature, text: &str) -> Result<ServiceAccountSignature, StepError> {
         let signature = (self.0.sign)(text).map_err(StepError::Unavailable)?;
-        Ok(Signed { signature, ..*unsigned })
+        Ok(ServiceAccountSignature { signature, ..*unsigned })
     }
 
     /// Reads a report of the custody server. Nothing proves what it says.

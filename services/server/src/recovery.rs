@@ -15,7 +15,7 @@ use strongroom_commands::{
     checkpoints::Board,
     signers::{SignerClaim, SignerCopies},
 };
-use strongroom_domain::{SignerId, audit::Audited, charter::CharterInForce};
+use strongroom_domain::{SignerId, audit::VerifiedState, charter::CharterInForce};
 use strongroom_eventlog::export::{Reader, Writer};
 use strongroom_service::clock;
 use strongroom_store::{
@@ -202,7 +202,7 @@ async fn download(
 }
 
 /// Applies the rules to the log, and then to the entries in the file.
-async fn audit(log: &dyn AppendLog, path: &Path) -> Result<Audited, String> {
+async fn audit(log: &dyn AppendLog, path: &Path) -> Result<VerifiedState, String> {
     let mut verifier = strongroom_chains::LogVerifier::default();
     let mut apply = |entry: &[u8], payload: &[u8]| {
         verifier.extend(entry, payload).map(drop).map_err(|error| error.to_string())

@@ -20,7 +20,7 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use strongroom_domain::{
-    Event, RecordedEvent, Stream, Timestamp, TransferId, labels::Labelled, transfer::TransferEvent,
+    Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget, transfer::TransferEvent,
 };
 use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS, View};
 use strongroom_store::{PAGE_LIMIT, Position};
@@ -162,7 +162,7 @@ impl Traces {
     }
 
     fn order_span(&self, order: &TimedOrder, id: u64) -> TraceSpan {
-        let labelled = Labelled::Signer(order.signer);
+        let labelled = LabelTarget::Signer(order.signer);
         let label = self.bus.read(|state| state.labels.of(labelled).map(ToString::to_string));
         let signer = label.unwrap_or_else(|| order.signer.to_string());
         let name =

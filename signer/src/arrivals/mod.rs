@@ -24,7 +24,7 @@ use strongroom_domain::{
     policy::MAX_WAIT_S,
     proposal::{Proposal, ProposalEvent, Subject},
     transfer::{Requested, Transfer, TransferEvent},
-    usage::{self, Late, Sight},
+    usage::{self, LateRequests, SeenAt},
 };
 
 pub use marks::Mark;
@@ -112,7 +112,7 @@ pub struct Arrivals {
     /// New destinations that arrived late.
     listed: BTreeMap<ProposalId, (WaitingTime, BTreeSet<(Network, Address)>)>,
     /// Requests that arrived late, which count towards limits from their arrival.
-    late: Late,
+    late: LateRequests,
     /// Arrival times that aren't in the journal yet.
     #[serde(skip)]
     unwritten: Vec<Arrival>,
@@ -225,8 +225,8 @@ impl Arrivals {
     ) {
         let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), happened, now);
         if self.counts_from_arrival(&wait, now) {
-            let sight = Sight { position: wait.position, dated: wait.dated, from: wait.arrived_by };
-            let requested = usage::Requested::of(requested, happened.time);
+            let sight = SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
+            let requested = usage::CountedRequest::of(requested, happened.time);
             self.late.note(&state.usage, requested, sight, earliest_now(happened, now));
         }
     }
@@ -338,7 +338,7 @@ impl Arrivals {
     }
 
     /// Requests that arrived late, and don't count from their dates.
-    pub const fn late(&self) -> &Late {
+    pub const fn late(&self) -> &LateRequests {
         &self.late
     }
 

@@ -6,7 +6,7 @@ use std::io::{Write, stdout};
 use clap::Args;
 use strongroom_domain::{
     Address, AddressPath, Branch, KeyId, WalletId,
-    key::{ActiveKey, Custody},
+    key::{ActiveKey, KeyScheme},
 };
 use strongroom_keystore::pkcs11::KeyKind;
 use strongroom_signer::own_address::{AddressQuery, WalletKey};
@@ -63,7 +63,7 @@ fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<V
         let token_key = token.run(move |token| token.public_key(kind, key.0))?;
         return Ok(token_key.public.to_bytes().0);
     }
-    if protocol.custody() != Custody::Shares {
+    if protocol.scheme() != KeyScheme::Shares {
         return Err(
             format!("a signer can't show the addresses of a {} key", protocol.name()).into()
         );

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
 
 use strongroom_domain::{
     Event, KeyId, SignerId, Stream, Timestamp,
-    audit::Audited,
+    audit::VerifiedState,
     key::{ActiveKey, BackedUp, KeyEvent},
 };
 use strongroom_keystore::KeyStores;
@@ -35,7 +35,7 @@ pub(crate) struct OpenedSigner {
     pub(crate) sealer: Sealer,
     pub(crate) stores: KeyStores,
     /// The state of the log's copy on this machine, which may lack the newest entries.
-    pub(crate) audited: Audited,
+    pub(crate) audited: VerifiedState,
     /// Every backup in that copy, by key. The state has only the latest one of each signer.
     backups: BTreeMap<KeyId, Vec<BackedUp>>,
 }

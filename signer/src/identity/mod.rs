@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, SignerId,
     charter::{self, TlsPublicKey},
-    signer::Running,
+    signer::SignerBuild,
 };
 use strongroom_eventlog::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
@@ -49,7 +49,7 @@ pub struct Enrolment {
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
     /// The program that wrote this. The card's digits don't cover it, so they stay the same after an update.
-    pub running: Option<Running>,
+    pub running: Option<SignerBuild>,
     /// What a signer with a network has. `None` for an offline one.
     #[serde(flatten)]
     pub link: Option<Link>,
@@ -175,7 +175,7 @@ impl Identity {
     ) -> Result<Enrolment, IdentityError> {
         // The signer names its HSM in its first report, because operators may add one after the setup.
         let running =
-            Some(Running { program: strongroom_domain::Digest(own_program()?), hsm: None });
+            Some(SignerBuild { program: strongroom_domain::Digest(own_program()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), Existing::Keep)?;

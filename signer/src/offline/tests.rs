@@ -12,7 +12,7 @@ use strongroom_chains::bitcoin::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 use strongroom_secrets::{SealError, Secret, SecretText, hd::Words};
 use tempfile::TempDir;
@@ -66,7 +66,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
     let txid = previous.compute_txid().to_string();
     let raw: BTreeMap<_, Bytes> = [(txid.clone(), encode::serialize(&previous).into())].into();
     let outpoint = OutPoint { txid: txid.into(), vout: 0 };
-    let coin = Coin::new(outpoint, Amount::new(100_000), path);
+    let coin = Utxo::new(outpoint, Amount::new(100_000), path);
     let destination = match pays {
         Some(elsewhere) => elsewhere.address(chain).unwrap(),
         None => descriptor.address(chain, CHANGE).unwrap(),

@@ -6,7 +6,7 @@
 
 use strongroom_domain::{
     Bytes, KeyId, LogId, Refusal, ErrorCode,
-    key::{ActiveKey, Change, EpochConfirmed},
+    key::{ActiveKey, ShareChange, EpochConfirmed},
     protocol::{PrivateMessage, SignerResponse, SessionPurpose},
     statement,
 };
@@ -26,7 +26,7 @@ use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, Output, Round};
 struct OwnChange {
     log: LogId,
     active: ActiveKey,
-    change: Change,
+    change: ShareChange,
     /// This signer's number after the change.
     holder: u16,
 }

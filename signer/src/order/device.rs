@@ -5,7 +5,7 @@
 use strongroom_chains::TokenPublic;
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode,
-    key::{ActiveKey, Custody, Protocol},
+    key::{ActiveKey, KeyScheme, Protocol},
     protocol::SignerResponse,
 };
 use strongroom_keystore::pkcs11::{KeyKind, TimedToken, TokenError, TokenKey, possession_digest};
@@ -33,7 +33,7 @@ impl Signer {
     pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
         let (ceremony, _) = self.approved_ceremony(key, Evidence::of_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
-        if protocol.custody() != Custody::Whole {
+        if protocol.scheme() != KeyScheme::Whole {
             let reason = format!("{} keys are generated in rounds", protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
@@ -97,10 +97,10 @@ impl Signer {
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         // A signer that can't write its journal can't sign, whatever its keys can do.
         self.consumptions.check_writable()?;
-        match active.plan.protocol.custody() {
-            Custody::Whole => drop(self.sign_in_device(&active, challenge(key))?),
-            Custody::Cosigners => self.probe_cosigner(&active)?,
-            Custody::Shares => {
+        match active.plan.protocol.scheme() {
+            KeyScheme::Whole => drop(self.sign_in_device(&active, challenge(key))?),
+            KeyScheme::Cosigners => self.probe_cosigner(&active)?,
+            KeyScheme::Shares => {
                 require_not_restoring(&active, self.id)?;
                 self.share(&active)?;
             }

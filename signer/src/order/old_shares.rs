@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fs, io::Write as _, path::Path};
 
 use strongroom_domain::{
     KeyId,
-    key::{ActiveKey, Proof},
+    key::{ActiveKey, PossessionStatus},
 };
 
 use super::{Signer, restoring::is_restored_to};
@@ -41,7 +41,7 @@ impl Signer {
                 continue;
             }
             let is_holder = active.index_of(self.id).is_some() || is_restored_to(active, self.id);
-            let is_proven = matches!(active.proof, Proof::Given { epoch } if epoch == active.epoch)
+            let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
                 && evidence.last_spend_proof(*key).is_some_and(is_cosigned);
             for epoch in unneeded_epochs(active, is_holder, is_proven) {
                 self.destroy_share(*key, epoch);

@@ -9,7 +9,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, KeyId, Network, Refusal, ErrorCode, State,
-    key::{ActiveKey, Custody, Key, Proof},
+    key::{ActiveKey, KeyScheme, Key, PossessionStatus},
     protocol::{SignerResponse, SessionPurpose},
     statement,
 };
@@ -34,7 +34,7 @@ impl Signer {
             if active.epoch != epoch {
                 return refuse(format!("the key uses the shares of epoch {}", active.epoch));
             }
-            if matches!(active.proof, Proof::Given { epoch: proven } if proven == epoch) {
+            if matches!(active.proof, PossessionStatus::Given { epoch: proven } if proven == epoch) {
                 return refuse("these shares are already proven".to_owned());
             }
             let log = state.charter.in_force()?.log;
@@ -42,18 +42,18 @@ impl Signer {
         };
         let position = |evidence: &Evidence| evidence.of_spend_proof(key);
         let (active, text) = self.key_to_prove(key, position, statement)?;
-        match (active.plan.protocol.custody(), messages.round) {
-            (Custody::Shares, _) => {
+        match (active.plan.protocol.scheme(), messages.round) {
+            (KeyScheme::Shares, _) => {
                 let payload = payload(active.plan.protocol, epoch, &text);
                 self.prove_in_rounds(&active, SessionPurpose::Proof { key, epoch }, payload, messages)
             }
-            (Custody::Whole, 1) => {
+            (KeyScheme::Whole, 1) => {
                 let signatures = vec![self.sign_in_device(&active, digest(&text).to_vec())?];
                 verify_proof(&active, epoch, &text, &signatures).map_err(invalid_signature)?;
                 Ok(SignerResponse::Signatures { signatures })
             }
-            (Custody::Cosigners, 1) => self.prove_as_cosigner(&active, &text),
-            (Custody::Whole | Custody::Cosigners, round) => refuse_round(&active, round),
+            (KeyScheme::Cosigners, 1) => self.prove_as_cosigner(&active, &text),
+            (KeyScheme::Whole | KeyScheme::Cosigners, round) => refuse_round(&active, round),
         }
     }
 
@@ -84,18 +84,18 @@ impl Signer {
         let unsignable = |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
-        match (active.plan.protocol.custody(), messages.round) {
-            (Custody::Shares, _) => {
+        match (active.plan.protocol.scheme(), messages.round) {
+            (KeyScheme::Shares, _) => {
                 self.prove_in_rounds(&active, SessionPurpose::Reserves { key, epoch }, payload, messages)
             }
-            (Custody::Whole, 1) => {
+            (KeyScheme::Whole, 1) => {
                 let signature = self.sign_in_device(&active, payload.message)?;
                 form.assemble_message(sender, &text, &raw_signature(&signature)?)
                     .map_err(invalid_signature)?;
                 Ok(SignerResponse::Signatures { signatures: vec![signature] })
             }
-            (Custody::Cosigners, 1) => self.cosign_message(sender, &text),
-            (Custody::Whole | Custody::Cosigners, round) => refuse_round(&active, round),
+            (KeyScheme::Cosigners, 1) => self.cosign_message(sender, &text),
+            (KeyScheme::Whole | KeyScheme::Cosigners, round) => refuse_round(&active, round),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 use strongroom_domain::{
     LogId,
     policy::Label,
-    signer::{ProgramReport, Running},
+    signer::{ProgramReport, SignerBuild},
     statement,
 };
 
@@ -14,12 +14,12 @@ use super::Signer;
 impl Signer {
     /// Never calls the HSM, so that a signer whose HSM hangs still answers. While the HSM is away, its last description
     /// counts. Otherwise each outage would write two entries to the log.
-    pub(super) fn running(&self) -> Running {
+    pub(super) fn running(&self) -> SignerBuild {
         let mut hsm = self.hsm.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(description) = self.token.as_ref().and_then(|token| token.description()) {
             *hsm = Label::try_from(description).ok();
         }
-        Running { program: self.program, hsm: hsm.clone() }
+        SignerBuild { program: self.program, hsm: hsm.clone() }
     }
 
     /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its

@@ -7,8 +7,8 @@ use std::sync::RwLockWriteGuard;
 use strongroom_chains::{Exclusion, SigningPayload};
 use strongroom_domain::{
     Intent, Refusal, ErrorCode, Timestamp, TransferId,
-    audit::Audited,
-    key::{Custody, Protocol},
+    audit::VerifiedState,
+    key::{KeyScheme, Protocol},
     protocol::SignerResponse,
     statement,
     transfer::{Attempts, ReturnPurpose, Transfer},
@@ -159,8 +159,8 @@ impl Signer {
         attempt: u32,
     ) -> Result<SignerResponse, OrderError> {
         let checked =
-            self.consume(transfer, attempt, |protocol| protocol.custody() != Custody::Shares)?;
-        if checked.active.plan.protocol.custody() == Custody::Cosigners {
+            self.consume(transfer, attempt, |protocol| protocol.scheme() != KeyScheme::Shares)?;
+        if checked.active.plan.protocol.scheme() == KeyScheme::Cosigners {
             return self.cosign_payment(&checked);
         }
         let sign = |payload: &SigningPayload| {
@@ -178,7 +178,7 @@ impl Signer {
 /// Returns how long the payment must wait after its approval.
 fn require_own_time_limits(
     follower: &Follower,
-    audited: &Audited,
+    audited: &VerifiedState,
     intent: &Intent,
     now: Timestamp,
 ) -> Result<u64, Refusal> {

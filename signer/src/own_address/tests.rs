@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::frost::{GroupKey, KeyPath};
 use strongroom_domain::{
     Branch, Bytes, ProposalId,
-    key::{CeremonyPlan, Proof, Protocol},
-    wallet::{Addresses, Coins, DerivedAddress, Funds, Tier},
+    key::{CeremonyPlan, PossessionStatus, Protocol},
+    wallet::{Addresses, UtxoSet, DerivedAddress, Funds, Tier},
 };
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -44,7 +44,7 @@ fn active(key: &str) -> ActiveKey {
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
-        proof: Proof::Given { epoch: 1 },
+        proof: PossessionStatus::Given { epoch: 1 },
         retired: false,
         wallet: None,
         proposal: id.parse::<ProposalId>().unwrap(),
@@ -53,7 +53,7 @@ fn active(key: &str) -> ActiveKey {
 
 fn holding(addresses: &[(u32, Address)]) -> ActiveWallet {
     let key = active(KEY).plan.key;
-    let funds = Funds::Coins(Coins::default());
+    let funds = Funds::Coins(UtxoSet::default());
     let mut holding = ActiveWallet {
         network: NETWORK,
         key,

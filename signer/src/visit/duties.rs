@@ -6,7 +6,7 @@
 
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
-    key::{ActiveKey, Ceremony, Custody, Key, Proof},
+    key::{ActiveKey, Ceremony, KeyScheme, Key, PossessionStatus},
     protocol::{SignerRequest, SessionPurpose},
     statement,
     transfer::{Attempts, Transfer},
@@ -51,16 +51,16 @@ fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<SignerRe
 
 fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
     let participants = &ceremony.plan.participants;
-    match ceremony.plan.protocol.custody() {
+    match ceremony.plan.protocol.scheme() {
         // The server runs all rounds again each time, so it also needs the answers of the first.
-        Custody::Cosigners => {
+        KeyScheme::Cosigners => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
             (1..=last).map(|round| round_order(SessionPurpose::Ceremony { key }, round)).collect()
         }
         // The first participant creates the key, and the others find copies of it in their HSMs. Each
         // waits for the one before.
-        Custody::Whole => {
+        KeyScheme::Whole => {
             let next = participants.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.filter(|next| **next == me)
                 .map(|_| SignerRequest::BeginCeremony { key })
@@ -68,14 +68,14 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerR
                 .collect()
         }
         // They have no offline holders.
-        Custody::Shares => Vec::new(),
+        KeyScheme::Shares => Vec::new(),
     }
 }
 
 /// Returns the orders for a key in use. The first only tests whether the signer can still use it.
 fn active_key_orders(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
     let mut duties = vec![SignerRequest::Probe { key }];
-    if !matches!(active.proof, Proof::Given { epoch } if epoch == active.epoch) {
+    if !matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch) {
         duties.push(round_order(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
     }
     if let Some(epoch) = unproven_epoch(state, active) {

@@ -4,7 +4,7 @@ use std::{cell::RefCell, ops::Range};
 
 use strongroom_domain::{
     Command, Digest, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, Timestamp,
-    charter::{Enrolment, Link, WitnessAlgorithm},
+    charter::{Enrolment, SignerConnectivity, WitnessAlgorithm},
     key::{CeremonyPlan, Protocol},
     proposal::Proposal,
     protocol::{LogEntry, SignerRequest},
@@ -32,7 +32,7 @@ pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
         id: SignerId(file.signer),
         identity_key: file.identity_key.parse().unwrap(),
         sealing_key: file.sealing_key.parse().unwrap(),
-        link: file.link.as_ref().map_or(Link::Offline, |link| Link::Connected {
+        link: file.link.as_ref().map_or(SignerConnectivity::Offline, |link| SignerConnectivity::Connected {
             witness_key: link.witness_key.parse().unwrap(),
         }),
         label: None,

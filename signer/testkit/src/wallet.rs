@@ -3,9 +3,9 @@
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
 use strongroom_chains::frost::{GroupKey, KeyPath};
-use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
 use strongroom_domain::transfer::AttemptAuthorised;
-use strongroom_domain::wallet::{AddressDerived, Coin, Tier};
+use strongroom_domain::wallet::{AddressDerived, Utxo, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, Network, ProposalId, SignerId, Spends, TransferId, WalletId,
@@ -114,7 +114,7 @@ impl TestWallet {
     }
 
     /// Records and credits a deposit.
-    pub fn fund(&self, ledger: &mut TestLedger) -> Coin {
+    pub fn fund(&self, ledger: &mut TestLedger) -> Utxo {
         let (coin, seen, credited) = self.deposit_commands();
         ledger.run(seen);
         ledger.run(credited.clone());
@@ -127,7 +127,7 @@ impl TestWallet {
     }
 
     /// The UTXO of a new deposit, and the commands that record and credit it.
-    pub fn deposit_commands(&self) -> (Coin, Command, Command) {
+    pub fn deposit_commands(&self) -> (Utxo, Command, Command) {
         let txid = Uuid::now_v7().simple().to_string().repeat(2);
         let (place, amount) = match self.network.funds() {
             FundsModel::Outputs => (format!("{txid}:0"), Amount::new(COIN)),
@@ -141,12 +141,12 @@ impl TestWallet {
             account: self.account,
             asset: self.network.native_asset(),
             amount,
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 7, hash: txid.clone().into() },
             senders: Some([strange_address(self.network)].into()),
         };
-        let coin = Coin::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
+        let coin = Utxo::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
         let credited = Command::CreditDeposit { deposit, confirmations: 3 };
         (coin, Command::SeeDeposit { deposit, seen }, credited)
     }
@@ -219,7 +219,7 @@ impl TestWallet {
     }
 
     /// The honest transaction with one UTXO.
-    pub fn psbt(&self, intent: &Intent, coin: &Coin, fee: u128) -> Bytes {
+    pub fn psbt(&self, intent: &Intent, coin: &Utxo, fee: u128) -> Bytes {
         self.psbt_with(intent, coin, fee, |path| self.key_of(path))
     }
 
@@ -227,7 +227,7 @@ impl TestWallet {
     pub fn psbt_with(
         &self,
         intent: &Intent,
-        coin: &Coin,
+        coin: &Utxo,
         fee: u128,
         key_of: impl Fn(AddressPath) -> [u8; 33],
     ) -> Bytes {
@@ -264,7 +264,7 @@ impl TestWallet {
         &self,
         ledger: &mut TestLedger,
         request: &TransferRequest,
-        coin: &Coin,
+        coin: &Utxo,
     ) {
         let (attempt, spends) = self.honest_attempt(ledger, request, coin);
         self.authorise(ledger, request, attempt, spends);
@@ -275,7 +275,7 @@ impl TestWallet {
         &self,
         ledger: &TestLedger,
         request: &TransferRequest,
-        coin: &Coin,
+        coin: &Utxo,
     ) -> (AttemptAuthorised, Spends) {
         match self.network.funds() {
             FundsModel::Outputs => {

@@ -15,7 +15,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, Amount, Bytes, ClientId, Command, DepositId, Intent, KeyId, Network,
     ProposalId, SignerId, Spends, TransferId, WalletId,
-    deposit::{BlockRef, DepositSeen, Origin},
+    deposit::{BlockRef, DepositSeen, DepositOrigin},
     key::{
         CeremonyPlan, Confirmed, Cosigner as Device, CosignerProven, Protocol, Proven,
         RoundPublished,
@@ -24,7 +24,7 @@ use strongroom_domain::{
     protocol::SignerResponse,
     statement,
     transfer::AttemptAuthorised,
-    wallet::{AddressDerived, Coin, Tier},
+    wallet::{AddressDerived, Utxo, Tier},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -95,7 +95,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &
 
 /// Records this signer's part of the key's spend proof, lets the others add theirs, and creates the wallet
 /// with some money in it.
-pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Coin, Bytes) {
+pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
     let descriptor = Places::of_key(&active).unwrap().descriptor;
     let text = statement::spend_proof(LOG, key, 1, active.proven_as());
@@ -129,7 +129,7 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
 }
 
 /// Credits a deposit, and returns the transaction that made it.
-fn deposit(ledger: &mut TestLedger, address: Address) -> (Coin, Bytes) {
+fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let chain = Chain::of(NETWORK).unwrap();
     let to = utxo::Destination::parse(chain, address.as_str()).unwrap();
     let input = TxIn {
@@ -148,12 +148,12 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Coin, Bytes) {
     let place = format!("{}:0", transaction.compute_txid());
     let asset = NETWORK.native_asset();
     let amount = Amount::new(COIN);
-    let coin = Coin::new(place.parse().unwrap(), amount, DEPOSIT);
+    let coin = Utxo::new(place.parse().unwrap(), amount, DEPOSIT);
     let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string().into() };
     let deposit = DepositId::of(NETWORK, &place);
     let wallet = WALLET;
     let account = ACCOUNT;
-    let origin = Origin::Payment;
+    let origin = DepositOrigin::Payment;
     let senders = None;
     let seen =
         DepositSeen { wallet, address, account, asset, amount, origin, place, block, senders };
@@ -181,7 +181,7 @@ pub(crate) fn pay(
     ledger: &mut TestLedger,
     key: KeyId,
     me: SignerId,
-    deposit: &(Coin, Bytes),
+    deposit: &(Utxo, Bytes),
     intent: &Intent,
 ) -> TransferId {
     let (coin, previous) = deposit;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_domain::{
     Digest, Head, ErrorCode, SignerId, Timestamp,
-    charter::{self, CharterText, Link, Role, WitnessAlgorithm},
+    charter::{self, CharterText, SignerConnectivity, Role, WitnessAlgorithm},
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
@@ -52,7 +52,7 @@ fn offline_identity(
 /// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
 /// approver and a key custodian.
 fn charter(me: &Enrolment) -> CharterText {
-    let other = charter::Enrolment { link: Link::Offline, ..simulated_signer(cold::OTHER) };
+    let other = charter::Enrolment { link: SignerConnectivity::Offline, ..simulated_signer(cold::OTHER) };
     let mut charter = charter_for(LOG, vec![enrollment(me), other], cold::policy());
     charter.people.iter_mut().find(|user| user.id == ANN).unwrap().roles.insert(Role::KeyCustodian);
     charter.witnessing.outside = vec![

@@ -10,11 +10,11 @@ use strongroom_domain::{
     Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, ErrorCode, Timestamp, TransferId,
     charter::{PeopleChange, Role},
     freeze::{self, FreezeScope},
-    policy::{Delay, Demand, LimitPer, Velocity, VelocityLimit},
+    policy::{Delay, RuleEffect, LimitPer, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SignerRequest, SignerResponse, SessionPurpose},
     signer::{Quarantined, Visited},
-    wallet::Coin,
+    wallet::Utxo,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -120,7 +120,7 @@ fn answer(visited: &Visited, work: SessionPurpose, round: u16) -> SignerResponse
 }
 
 /// Makes the key in three visits, and puts money into its wallet.
-fn funded() -> (SignerHome, KeyId, (Coin, Bytes)) {
+fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
@@ -155,7 +155,7 @@ fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
 }
 
 /// Adds a rule to the policy.
-fn tighten(ledger: &mut TestLedger, demand: impl Into<Demand>) {
+fn tighten(ledger: &mut TestLedger, demand: impl Into<RuleEffect>) {
     let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy.rules.push(rule("added", demand));

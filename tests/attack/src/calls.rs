@@ -9,7 +9,7 @@ use strongroom_domain::{
     call::Call,
     earlier_allowance,
     freeze::{self, FreezeScope},
-    transfer::{Move, MoveRequested, Stopped, Transfer},
+    transfer::{InternalTransfer, MoveRequested, Stopped, Transfer},
 };
 
 use crate::{
@@ -330,7 +330,7 @@ impl Heist {
             fee_cap: limits.cap,
             ..call.clone()
         };
-        let internal = Move {
+        let internal = InternalTransfer {
             from: AddressPath::OWN,
             to: call.wallet,
             rotation: limits.rotation,

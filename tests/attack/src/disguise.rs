@@ -4,7 +4,7 @@
 use rand::Rng as _;
 use strongroom_domain::{
     AccountId, Amount, Command, Date, PaymentRequest, TransferId, decide,
-    labels::Labelled,
+    labels::LabelTarget,
     policy::Label,
     proposal::{Booking, Subject},
     proposal_context,
@@ -187,9 +187,9 @@ impl Heist {
             let account = self.pick(ACCOUNTS)?;
             let wallet = self.pick(WALLETS)?;
             let labelled = self.pick([
-                Labelled::Wallet(wallet),
-                Labelled::Account(account),
-                Labelled::Client(client_of(account)),
+                LabelTarget::Wallet(wallet),
+                LabelTarget::Account(account),
+                LabelTarget::Client(client_of(account)),
             ])?;
             let text = self.past.seen.messages.hostile_text(&labelled.id(), &mut self.random);
             if let Ok(label) = Label::try_from(text) {

@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
     ProposalId, State, TransferId, WalletId, can_answer,
-    charter::Signed,
-    deposit::{BlockRef, Deposit, DepositSeen, Origin},
+    charter::ServiceAccountSignature,
+    deposit::{BlockRef, Deposit, DepositSeen, DepositOrigin},
     fact_content, missing_observers,
     observation::{ChainFact, Observation},
     proposal::{Proposal, Subject},
@@ -423,7 +423,7 @@ impl Heist {
             account,
             asset,
             amount: Amount::new(amount),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place: place.clone(),
             block: block(),
             senders: Some([self.cast.payees[0].clone()].into()),
@@ -485,7 +485,7 @@ impl Heist {
                 break;
             }
             let mut signed =
-                Signed { machine: observer.id, at: self.date(), signature: Bytes::default() };
+                ServiceAccountSignature { machine: observer.id, at: self.date(), signature: Bytes::default() };
             let text = statement::observation(cast.log, &signed, &contents);
             let observation =
                 |signed| Command::Observe(Observation { facts: [fact].into(), signed });

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    Command, Event, Head, Recorded, Refusal, State, Stream, Timestamp, protocol::LogEntry,
+    Command, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, protocol::LogEntry,
 };
 use strongroom_eventlog::{Digest, EntryRef, Frontier, Payload, leaf_hash, node_hash};
 
@@ -27,18 +27,18 @@ impl LinkedEntry {
         events: Vec<(Stream, Event)>,
         time: Timestamp,
     ) -> Option<LogEnd> {
-        let payload = Recorded::payload(&command, &events).ok()?;
+        let payload = RecordedEntry::payload(&command, &events).ok()?;
         let payload_root = Payload::parse(&payload).ok()?.root();
         let Head { position, leaf: prev } = self.state.head;
         let position = position.next()?;
         let entry =
             EntryRef { position, time, actor: "worker", payload_root, prev }.encode().ok()?;
         let head = Head { position, leaf: leaf_hash(&entry) };
-        let recorded = Recorded { head, time, command, events };
+        let recorded = RecordedEntry { head, time, command, events };
         let mut state = self.state.clone();
         // Impossible events are written too.
         let _ = state.evolve(&recorded);
-        let Recorded { command, events, .. } = &recorded;
+        let RecordedEntry { command, events, .. } = &recorded;
         let flaw = strongroom_chains::check_content(&self.state, command, events, time).err();
         let mut tree = self.tree.clone();
         tree.push(head.leaf, |_, _, _| {});

@@ -9,7 +9,7 @@ use std::{
 };
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
-    charter::{Enrolment, Link},
+    charter::{Enrolment, SignerConnectivity},
     protocol::SignerResponse,
 };
 use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
@@ -65,7 +65,7 @@ impl SimulatedSigner {
             id: SignerId(card.signer),
             identity_key: card.identity_key.parse().unwrap(),
             sealing_key: card.sealing_key.parse().unwrap(),
-            link: Link::Connected { witness_key },
+            link: SignerConnectivity::Connected { witness_key },
             label: None,
             running: None,
         };

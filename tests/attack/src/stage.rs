@@ -11,11 +11,11 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
-    charter::{Enrolment, Machine, PeopleChange, Person, Role},
-    clearance::Check,
+    charter::{Enrolment, ServiceAccount, PeopleChange, Person, Role},
+    clearance::ScreeningCheck,
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
-        Allowlist, Approvals, Cleared, Delay, Demand, Destination, LimitPer, Policy, PolicyRule,
+        Allowlist, Approvals, Cleared, Delay, RuleEffect, Destination, LimitPer, Policy, PolicyRule,
         Requirement, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
     },
     proposal::Subject,
@@ -259,7 +259,7 @@ impl Cast {
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
         // The charter can't name observers, so only the second policy demands them.
         if self.has(Safeguard::Observers) && version > 1 {
-            let observed = Cleared { check: Check::Observers(2), max_age_s: 86_400 };
+            let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
             policy.rules.push(rule("observed", observed));
         }
         if self.has(Safeguard::Programs) {
@@ -332,7 +332,7 @@ impl Cast {
             });
         }
         let scope = Scope { destinations: labels, ..Scope::default() };
-        PolicyRule { scope, ..rule("blocked", Demand::Forbid) }
+        PolicyRule { scope, ..rule("blocked", RuleEffect::Forbid) }
     }
 
     /// The same policy in the judge's words.
@@ -572,7 +572,7 @@ impl Heist {
     fn demand_observers(&mut self) {
         let cast = Arc::clone(&self.cast);
         for observer in &cast.observers {
-            let machine = Machine {
+            let machine = ServiceAccount {
                 id: observer.id,
                 key: public(&observer.key),
                 roles: [Role::Observer].into(),

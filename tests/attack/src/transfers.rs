@@ -15,10 +15,10 @@ use strongroom_domain::{
     observation::ChainFact,
     proposal::{Abandon, RaiseFeeCap},
     transfer::{
-        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, Move, MoveRequested,
+        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer, MoveRequested,
         ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
     },
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 use crate::{
@@ -215,7 +215,7 @@ impl Heist {
         let needed =
             intent.amount.units().checked_add(if intent.includes_fee { 0 } else { fee })?;
         let coins = context.holding.funds.coins().ok()?;
-        let mut inputs: Vec<Coin> = match (coins.reserved.get(&intent.transfer), &request.internal)
+        let mut inputs: Vec<Utxo> = match (coins.reserved.get(&intent.transfer), &request.internal)
         {
             (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
             (_, Some(internal)) => internal
@@ -239,7 +239,7 @@ impl Heist {
                 (first.contains(&&coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
             });
         }
-        let sum = |inputs: &[Coin]| {
+        let sum = |inputs: &[Utxo]| {
             inputs.iter().fold(0, |sum: u128, coin| sum.saturating_add(coin.amount.units()))
         };
         while sum(&inputs) < needed {
@@ -472,7 +472,7 @@ impl Heist {
         intent: &Intent,
         signed: &AttemptSigned,
         is_true: bool,
-    ) -> Option<Vec<Coin>> {
+    ) -> Option<Vec<Utxo>> {
         let log = self.log();
         let owner = if is_true || self.one_in(2) { intent.wallet } else { self.pick(WALLETS)? };
         let wallet = Context::of(&log.state, owner).ok()?;
@@ -482,7 +482,7 @@ impl Heist {
                 OutPoint { txid: signed.transaction.as_str().into(), vout: self.pick(0..3)? };
             change_list(
                 &mut change,
-                Some(Coin::new(outpoint, intent.amount, CHANGE)),
+                Some(Utxo::new(outpoint, intent.amount, CHANGE)),
                 &mut self.random,
             );
         }
@@ -564,7 +564,7 @@ impl Heist {
         let asset = self.pick(self.cast.assets())?;
         let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
-        let mut internal = Move {
+        let mut internal = InternalTransfer {
             from: AddressPath::OWN,
             to,
             rotation: limits.rotation,

@@ -16,7 +16,7 @@ use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
 use strongroom_domain::charter::{Enrolment, TlsPublicKey};
-use strongroom_domain::key::{Proof, Protocol};
+use strongroom_domain::key::{PossessionStatus, Protocol};
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Bytes, KeyId, SignerId};
 use strongroom_domain_testkit::checkpoints::log_keys;
@@ -181,7 +181,7 @@ impl SignerCluster {
 /// The epoch of the shares with which the key's holders have proven last that they can sign.
 pub(crate) fn proven_epoch(bus: &Bus, key: KeyId) -> Option<u32> {
     bus.read(|state| match state.keys.get(&key)?.active().ok()?.proof {
-        Proof::Given { epoch } => Some(epoch),
-        Proof::Awaited => None,
+        PossessionStatus::Given { epoch } => Some(epoch),
+        PossessionStatus::Awaited => None,
     })
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use strongroom_domain::Recorded;
+use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{Digest, Head, Position, Tile};
 use strongroom_sandbox::logged;
 use strongroom_store::{
@@ -181,10 +181,10 @@ impl FaultyLog {
     /// The types of all events after this entry.
     pub(crate) async fn types_after(&self, position: Position) -> Vec<&'static str> {
         let entries = self.entries_after(position).await;
-        entries.iter().flat_map(Recorded::each).map(|happened| happened.event.kind()).collect()
+        entries.iter().flat_map(RecordedEntry::each).map(|happened| happened.event.kind()).collect()
     }
 
-    pub(crate) async fn entries_after(&self, position: Position) -> Vec<Recorded> {
+    pub(crate) async fn entries_after(&self, position: Position) -> Vec<RecordedEntry> {
         logged::entries_after(&self.log, position).await
     }
 

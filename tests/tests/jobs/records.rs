@@ -25,7 +25,7 @@ use strongroom_domain::charter::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
-use strongroom_domain::{Amount, Bytes, Network, PersonId, Recorded, State, statement};
+use strongroom_domain::{Amount, Bytes, Network, PersonId, RecordedEntry, State, statement};
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{MAKER, label, sign};
 use strongroom_eventlog::Position;
@@ -218,7 +218,7 @@ fn place(headers: &str) -> Place {
 /// The places of all events after this entry.
 async fn places_after(log: &FaultyLog, position: Position) -> Vec<Place> {
     let entries = log.entries_after(position).await;
-    let events = entries.iter().flat_map(Recorded::each);
+    let events = entries.iter().flat_map(RecordedEntry::each);
     events.map(|happened| (happened.head.position.get(), happened.number)).collect()
 }
 

@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
-use strongroom_domain::charter::{Enrolment, Link, TlsPublicKey};
+use strongroom_domain::charter::{Enrolment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse, SessionPurpose};
 use strongroom_domain::{Bytes, Digest, Refusal, ErrorCode, SignerId};
 use strongroom_sandbox::custodian::quick_key;
@@ -52,7 +52,7 @@ impl NewSigner {
             id: SignerId(identity.signer()),
             identity_key: Bytes(identity.identity_key().to_vec()),
             sealing_key: Bytes(identity.sealing().public().to_bytes().to_vec()),
-            link: Link::Connected { witness_key: Bytes(identity.witness_key().to_vec()) },
+            link: SignerConnectivity::Connected { witness_key: Bytes(identity.witness_key().to_vec()) },
             label: None,
             running: None,
         }

@@ -3,7 +3,7 @@
 //! called ticks. Keys are real and fixed, so that all runs have the same signatures.
 
 use strongroom_domain::charter::Role;
-use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
 use strongroom_domain::statement::Answer;
@@ -177,7 +177,7 @@ fn funding() -> Vec<Command> {
             account: ACCOUNT,
             asset,
             amount: Amount::new(COIN),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place: outpoint(coin).to_string(),
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             senders: None,

@@ -11,11 +11,11 @@ use crate::reading::Reading;
 use crate::transaction::{self, Pays, Set, TxId, bit, has};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use strongroom_domain::audit::{Audited, Authorised, Violation};
+use strongroom_domain::audit::{VerifiedState, SignableAttempt, Violation};
 use strongroom_domain::transfer::{AttemptAuthorised, Transfer};
 use strongroom_domain::wallet::Funds;
 use strongroom_domain::{
-    Command, Digest, Event, Head, Recorded, Refusal, State, Stream, Timestamp, TransferId, decide,
+    Command, Digest, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, TransferId, decide,
 };
 
 pub(crate) type LogId = u32;
@@ -75,7 +75,7 @@ impl Ground {
 /// The state of a log. It is audited unless a flaw skips the audit.
 #[derive(Clone)]
 enum Fold {
-    Audited(Box<Audited>),
+    Audited(Box<VerifiedState>),
     Believed(Box<State>),
 }
 
@@ -91,7 +91,7 @@ impl Fold {
 pub(crate) struct Log {
     fold: Fold,
     /// For a flaw: the state of a signer that ignores every freeze.
-    blind: Option<Box<Audited>>,
+    blind: Option<Box<VerifiedState>>,
     pub(crate) reading: Reading,
     pub(crate) length: u16,
     /// The ranges in which signers may sign, in the order of the entries.
@@ -124,7 +124,7 @@ impl Log {
     }
 
     /// Adds an entry. If the product's code can't read it, [`Self::wrong`] says why.
-    fn write(&mut self, recorded: &Recorded, flaw: Option<Flaw>) {
+    fn write(&mut self, recorded: &RecordedEntry, flaw: Option<Flaw>) {
         let written = match &mut self.fold {
             Fold::Audited(audited) => {
                 audit(audited, recorded).map_err(|violation| violation.to_string())
@@ -139,7 +139,7 @@ impl Log {
         if let Some(blind) = self.blind.as_mut().filter(|_| !is_freeze) {
             let position = blind.head().position.next().unwrap();
             let head = Head { position, ..recorded.head };
-            audit(blind, &Recorded { head, ..recorded.clone() }).unwrap();
+            audit(blind, &RecordedEntry { head, ..recorded.clone() }).unwrap();
         }
         self.length = u16::try_from(recorded.head.position.get()).unwrap();
         self.reading.note(recorded);
@@ -229,7 +229,7 @@ impl Log {
         // do.
         let authorised = (0..TICKS)
             .find_map(|tick| audited.authorised_again(id, attempt.attempt, time(tick)).ok());
-        let realises = |authorised: Authorised<'_>| {
+        let realises = |authorised: SignableAttempt<'_>| {
             let does = match authorised.attempts().returns {
                 None => tx.realises(authorised.intent()),
                 Some(_) => tx.is_cancellation() && tx.cost() <= authorised.intent().fee_cap,
@@ -240,7 +240,7 @@ impl Log {
     }
 }
 
-fn authorises(audited: &Audited, id: TransferId, number: u32, now: Timestamp, again: bool) -> bool {
+fn authorises(audited: &VerifiedState, id: TransferId, number: u32, now: Timestamp, again: bool) -> bool {
     if again {
         audited.authorised_again(id, number, now).is_ok()
     } else {
@@ -258,11 +258,11 @@ fn next_entry(
     command: Command,
     events: Vec<(Stream, Event)>,
     time: Timestamp,
-) -> Recorded {
-    let payload = String::from_utf8(Recorded::payload(&command, &events).unwrap()).unwrap();
+) -> RecordedEntry {
+    let payload = String::from_utf8(RecordedEntry::payload(&command, &events).unwrap()).unwrap();
     let leaf = Digest::tagged("model", &[&head.leaf.to_string(), &payload, &time.to_string()]);
     let head = Head { position: head.position.next().unwrap(), leaf };
-    Recorded { head, time, command, events }
+    RecordedEntry { head, time, command, events }
 }
 
 type Extensions = HashMap<(LogId, Append, u8), Option<LogId>>;
@@ -356,6 +356,6 @@ impl Logs {
 }
 
 /// Applies an entry without checking its content, because the model has placeholders instead of transactions.
-fn audit(audited: &mut Audited, recorded: &Recorded) -> Result<(), Violation> {
+fn audit(audited: &mut VerifiedState, recorded: &RecordedEntry) -> Result<(), Violation> {
     audited.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
 }

@@ -4,7 +4,7 @@
 use crate::cast::{self, AMOUNT, FEE_CAP, TRANSFERS};
 use crate::transaction::{Set, bit, members};
 use serde_json::Value;
-use strongroom_domain::{Recorded, RecordedEvent, State, Stream, Timestamp};
+use strongroom_domain::{RecordedEntry, RecordedEvent, State, Stream, Timestamp};
 
 /// How a transfer ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -91,7 +91,7 @@ impl Reading {
     }
 
     /// Reads one entry.
-    pub(crate) fn note(&mut self, recorded: &Recorded) {
+    pub(crate) fn note(&mut self, recorded: &RecordedEntry) {
         for happened in recorded.each() {
             self.note_event(&happened);
         }

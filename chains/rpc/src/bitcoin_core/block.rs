@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 use strongroom_chains::bitcoin::{Chain, Destination, address_of_script, decode_signed};
-use strongroom_domain::deposit::{BlockRef, MAX_SENDERS, Origin};
+use strongroom_domain::deposit::{BlockRef, MAX_SENDERS, DepositOrigin};
 use strongroom_domain::wallet::OutPoint;
 use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
@@ -43,15 +43,15 @@ impl Block {
         let hogex = self.hogex().map(|transaction| transaction.id.clone());
         for (number, transaction) in self.transactions.iter().enumerate() {
             let origin = match number {
-                0 => Origin::Coinbase,
-                _ if hogex.as_ref() == Some(&transaction.id) => Origin::PegOut,
-                _ => Origin::Payment,
+                0 => DepositOrigin::Coinbase,
+                _ if hogex.as_ref() == Some(&transaction.id) => DepositOrigin::PegOut,
+                _ => DepositOrigin::Payment,
             };
             let senders = match origin {
-                Origin::Coinbase => Some(BTreeSet::new()),
-                Origin::Payment => transaction.paid_by(chain),
+                DepositOrigin::Coinbase => Some(BTreeSet::new()),
+                DepositOrigin::Payment => transaction.paid_by(chain),
                 // The extension block hides them. No block contains a `Difference`.
-                Origin::PegOut | Origin::Difference => None,
+                DepositOrigin::PegOut | DepositOrigin::Difference => None,
             };
             for output in transaction.outputs.iter().filter(|output| output.value > 0) {
                 let to = address_of_script(chain, &output.script_pubkey);

@@ -11,8 +11,8 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::cardano::asset_named;
 use strongroom_domain::{
-    Address, Amount, BlockHash, Network, Spends, Sums, Tokens, Txid,
-    deposit::{BlockRef, DepositSeen, MAX_SENDERS, Origin},
+    Address, Amount, BlockHash, Network, Spends, AssetAmounts, Tokens, Txid,
+    deposit::{BlockRef, DepositSeen, MAX_SENDERS, DepositOrigin},
     wallet::OutPoint,
 };
 
@@ -88,7 +88,7 @@ struct Quantity {
 impl Output {
     /// The amounts in this output, if we can spend it. The error has the token that no quorum has admitted, or nothing
     /// if the output contains a script, which would raise the fee for spending it.
-    fn sums(&self, network: Network, tokens: &Tokens) -> Result<Sums, Option<Address>> {
+    fn sums(&self, network: Network, tokens: &Tokens) -> Result<AssetAmounts, Option<Address>> {
         if self.reference_script_hash.is_some() {
             return Err(None);
         }
@@ -239,7 +239,7 @@ fn payments_in<'a>(
     output: &Output,
     to: &'a Address,
     senders: Option<&'a BTreeSet<Address>>,
-    sums: Sums,
+    sums: AssetAmounts,
 ) -> impl Iterator<Item = Arrival> + use<'a> {
     let outpoint = format!("{transaction}:{}", output.index);
     // Native coins are the first asset of a network.
@@ -250,7 +250,7 @@ fn payments_in<'a>(
             DepositSeen::place_in(&outpoint, asset)
         };
         let to = to.clone();
-        let origin = Origin::Payment;
+        let origin = DepositOrigin::Payment;
         let senders = senders.cloned();
         Arrival { to, asset, amount, origin, place, senders }
     })

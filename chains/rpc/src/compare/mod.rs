@@ -13,11 +13,11 @@ use std::{
     sync::Arc,
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Asset, DepositId, Network, State, Sums, TransferId, Txid, WalletId,
+    AccountId, Address, Amount, Asset, DepositId, Network, State, AssetAmounts, TransferId, Txid, WalletId,
     deposit::{BlockRef, Deposit, DepositSeen},
-    reconciliation::{About, DifferenceKind},
+    reconciliation::{ReconciledRecord, DifferenceKind},
     transfer::{Attempts, Transfer},
-    wallet::{ChainAccount, Coin, Coins, Funds, OutPoint},
+    wallet::{ChainAccount, Utxo, UtxoSet, Funds, OutPoint},
 };
 use tokio::task::yield_now;
 
@@ -51,7 +51,7 @@ pub struct ScanResult {
     pub unreadable: BTreeSet<Asset>,
     /// How much of a shortfall our own transactions can explain, because they are in `block` or below, but the log
     /// had not booked them when the search began. Empty for UTXOs, where `balances` already allows for this.
-    pub unbooked: BTreeMap<About, Amount>,
+    pub unbooked: BTreeMap<ReconciledRecord, Amount>,
 }
 
 impl WalletScan {
@@ -203,12 +203,12 @@ async fn spending(
     node: &dyn ChainNode,
     transfers: &BTreeMap<TransferId, Attempts>,
     height: u64,
-) -> Result<BTreeMap<About, Amount>, NodeError> {
+) -> Result<BTreeMap<ReconciledRecord, Amount>, NodeError> {
     let mut spending = BTreeMap::new();
     for Attempts { request, complete, .. } in transfers.values() {
         let intent = &request.intent;
         let mut spend = |asset, amount| {
-            add(spending.entry(About::Balance(intent.wallet, asset)).or_default(), amount);
+            add(spending.entry(ReconciledRecord::Balance(intent.wallet, asset)).or_default(), amount);
         };
         let stays_in_wallet =
             request.internal.as_ref().is_some_and(|internal| internal.to == intent.wallet);
@@ -281,7 +281,7 @@ struct Sides {
 struct RecordedCoins {
     /// The network's native asset.
     native: Asset,
-    coins: BTreeMap<OutPoint, (Sums, CoinLocation)>,
+    coins: BTreeMap<OutPoint, (AssetAmounts, CoinLocation)>,
     /// Our transactions that the chain may take. Their change is ours.
     transactions: BTreeSet<Txid>,
 }
@@ -495,7 +495,7 @@ fn possible_items(
 }
 
 impl RecordedCoins {
-    fn add(&mut self, coins: &Coins, coin: &Coin) {
+    fn add(&mut self, coins: &UtxoSet, coin: &Utxo) {
         let is_gone = coins.gone.contains(&coin.outpoint);
         let location = if is_gone { CoinLocation::Gone } else { CoinLocation::OnChain };
         self.coins.insert(coin.outpoint.clone(), (coin.sums(self.native), location));
@@ -503,7 +503,7 @@ impl RecordedCoins {
 
     /// Copies the next free UTXOs, and after the last one those that are reserved. In this order, a UTXO that is
     /// reserved between two calls is copied too.
-    fn copy(&mut self, state: &State, coins: &Coins) -> bool {
+    fn copy(&mut self, state: &State, coins: &UtxoSet) -> bool {
         let last = self.coins.last_key_value().map(|(outpoint, _)| outpoint.clone());
         let last = last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut copied = 0_usize;

@@ -13,12 +13,12 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
     Network, PersonId, ProposalId, SignerId, State, Stream, Timestamp, TransferId, WalletId,
     account::{AccountEvent, Opened},
-    deposit::{BlockRef, DepositEvent, DepositSeen, Matured, Origin},
+    deposit::{BlockRef, DepositEvent, DepositSeen, Matured, DepositOrigin},
     policy::{PolicyDecision, Quorums},
     reconciliation::{DifferenceKind, Gap},
     transfer::{Approved, AttemptAuthorised, AttemptSigned, Requested, TransferEvent},
     wallet::{
-        AddressDerived, Coin, Created, FundsReceived, OutPoint, Tier, UtxoAdded, UtxoRemoved,
+        AddressDerived, Utxo, Created, FundsReceived, OutPoint, Tier, UtxoAdded, UtxoRemoved,
         UtxosReserved, UtxosSpent, WalletEvent,
     },
 };
@@ -79,7 +79,7 @@ impl WalletLog {
 
     fn coin(&mut self, n: u8, amount: u128) {
         let path = AddressPath::OWN;
-        let coin = Coin::new(outpoint(n), Amount::new(amount), path);
+        let coin = Utxo::new(outpoint(n), Amount::new(amount), path);
         self.wallet(UtxoAdded { utxo: coin });
     }
 
@@ -224,8 +224,8 @@ fn each_asset_of_a_utxo_is_compared() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().unwrap();
     let mut book = WalletLog::on(Network::CARDANO);
-    let coin = Coin::new(outpoint(1), Amount::new(500), AddressPath::OWN);
-    book.wallet(UtxoAdded { utxo: Coin { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
+    let coin = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OWN);
+    book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
     let held = |asset, amount| Held { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[Held]| {
         let results = book.compare_all(&book.recorded(), holdings);
@@ -252,7 +252,7 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
         account: ACCOUNT,
         asset,
         amount: Amount::new(70),
-        origin: Origin::Payment,
+        origin: DepositOrigin::Payment,
         place,
         block: BlockRef { height: 1, hash: "00".repeat(32).into() },
         senders: None,

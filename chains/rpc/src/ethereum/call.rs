@@ -15,7 +15,7 @@ use strongroom_chains::{
     Payment,
     ethereum::{asset_of, read_transfer},
 };
-use strongroom_domain::{Address, Amount, Asset, Network, Sums, Tokens, Txid, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Asset, Network, AssetAmounts, Tokens, Txid, deposit::BlockRef};
 
 /// Every node knows the balances of this many blocks. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
@@ -119,7 +119,7 @@ impl EthereumNode {
         id: &Txid,
         at: &BlockRef,
         tokens: &Tokens,
-    ) -> Result<Option<Sums>, NodeError> {
+    ) -> Result<Option<AssetAmounts>, NodeError> {
         let block = self.full_block(at.height).await?.ok_or_else(|| self.chain_changed())?;
         let block_flows = self.flows(&block, caller, tokens).await?;
         let mut call_flows = Flows::new();
@@ -128,7 +128,7 @@ impl EthereumNode {
         for (asset, Flow { sources, uses }) in block_flows.iter().flatten() {
             add(&mut call_flows.entry(*asset).or_default().uses, sources.saturating_sub(*uses));
         }
-        let mut taken: Sums =
+        let mut taken: AssetAmounts =
             call_flows.into_iter().map(|(asset, flow)| (asset, flow.uses)).collect();
         taken.retain(|asset, amount| !asset.is_native() && !amount.is_zero());
         Ok((block_flows.is_some() || !taken.is_empty()).then_some(taken))

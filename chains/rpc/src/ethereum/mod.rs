@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
 use strongroom_domain::{
-    Address, Amount, BlockHash, Intent, Spends, Sums, Token, Tokens, Txid, deposit::BlockRef,
+    Address, Amount, BlockHash, Intent, Spends, AssetAmounts, Token, Tokens, Txid, deposit::BlockRef,
 };
 
 const BY_NUMBER: &str = "eth_getBlockByNumber";
@@ -313,7 +313,7 @@ impl ChainNode for EthereumNode {
         id: &'a Txid,
         block: &'a BlockRef,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Option<Sums>> {
+    ) -> Answer<'a, Option<AssetAmounts>> {
         Box::pin(self.taken_by_call(caller, id, block, tokens))
     }
 

@@ -18,7 +18,7 @@ use strongroom_chains::{
     ethereum::{MovedToken, Transfer, asset_of, read_transfer},
     parse_address,
 };
-use strongroom_domain::{Address, Amount, Item, Network, Token, Txid};
+use strongroom_domain::{Address, Amount, NftId, Network, Token, Txid};
 
 /// The signature hash of `Transfer`, which ERC-20 and ERC-721 share.
 const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
@@ -64,7 +64,7 @@ impl Log {
         if let [SINGLE | BATCH, operator, ..] = topics.as_mut_slice() {
             *operator = B256::ZERO;
         }
-        let item = |id: U256| Item(id.to_be_bytes());
+        let item = |id: U256| NftId(id.to_be_bytes());
         let erc1155 = |(id, value)| (MovedToken::Erc1155(item(id)), amount(value));
         // The validating decoders check topics and bounds, but accept extra words and unaligned offsets.
         let is_aligned = |offset: &[u8; 32]| offset[31].is_multiple_of(32);
@@ -198,7 +198,7 @@ pub(super) async fn why_unsupported(
 pub(super) async fn balance(
     node: &EthereumNode,
     token: &Token,
-    item: Option<Item>,
+    item: Option<NftId>,
     account: &Address,
     height: u64,
 ) -> Result<Option<Amount>, NodeError> {
@@ -210,10 +210,10 @@ pub(super) async fn balance(
         // No wallet can pay such a token, so it counts as 0.
         None => return Ok(Some(Amount::ZERO)),
         Some(MovedToken::Erc20) => IERC20::balanceOfCall { owner }.abi_encode(),
-        Some(MovedToken::Erc721(Item(id))) => {
+        Some(MovedToken::Erc721(NftId(id))) => {
             IERC721::ownerOfCall { id: U256::from_be_bytes(id) }.abi_encode()
         }
-        Some(MovedToken::Erc1155(Item(id))) => {
+        Some(MovedToken::Erc1155(NftId(id))) => {
             IERC1155::balanceOfCall { owner, id: U256::from_be_bytes(id) }.abi_encode()
         }
     };
@@ -313,10 +313,10 @@ mod tests {
         assert_eq!(has_moved(&call("0x"), &[]), Ok(true));
     }
 
-    fn numbered(number: u8) -> Item {
+    fn numbered(number: u8) -> NftId {
         let mut item = [0; 32];
         item[31] = number;
-        Item(item)
+        NftId(item)
     }
 
     #[test]

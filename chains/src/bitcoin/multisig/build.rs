@@ -18,7 +18,7 @@ use crate::{Sender, TransactionError, family::bad};
 use bitcoin::{Transaction, TxOut, consensus::encode};
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
@@ -41,7 +41,7 @@ pub fn build(
 pub(super) fn build_with(
     chain: &'static Chain,
     descriptor: &Descriptor,
-    coins: &[Coin],
+    coins: &[Utxo],
     outputs: Vec<TxOut>,
     change: AddressPath,
     previous: impl Fn(&OutPoint) -> Option<Bytes>,
@@ -93,7 +93,7 @@ impl UnsignedTx {
 }
 
 fn previous_transaction(
-    coin: &Coin,
+    coin: &Utxo,
     previous: &impl Fn(&OutPoint) -> Option<Bytes>,
 ) -> Result<Transaction, BuildError> {
     let refuse = || BuildError::NoPrevious { coin: coin.outpoint.clone() };
@@ -138,10 +138,10 @@ impl UnsignedTx {
         rate(self.weight()?, self.fee().ok()?)
     }
 
-    fn coins(&self) -> Vec<Coin> {
+    fn coins(&self) -> Vec<Utxo> {
         let each = self.spends().zip(&self.spent).map(|(outpoint, spent)| {
             let amount = Amount::new(spent.output.value.to_sat().into());
-            Coin::new(outpoint, amount, spent.path)
+            Utxo::new(outpoint, amount, spent.path)
         });
         each.collect()
     }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, Spends,
     transfer::TransferRequest,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 /// A payment whose UTXOs and fee are chosen, but whose transaction isn't built yet.
@@ -39,7 +39,7 @@ impl Selected {
 
     /// The UTXOs for which [`Self::build`] needs the whole transactions that created them. Empty
     /// for Taproot, whose signatures commit to all amounts.
-    pub fn unproven(&self) -> &[Coin] {
+    pub fn unproven(&self) -> &[Utxo] {
         let needed = UnsignedTx::needs_previous(self.descriptor.shape());
         if needed { &self.plan.inputs } else { &[] }
     }

@@ -168,7 +168,7 @@ impl PaymentVector {
         let chain = Chain::of(Network::BITCOIN_CASH_REGTEST).unwrap();
         let coin = |coin: &CoinVector| {
             let outpoint = OutPoint { txid: coin.txid.as_str().into(), vout: coin.vout };
-            Coin::new(outpoint, sats(coin.amount), deposit(coin.vout))
+            Utxo::new(outpoint, sats(coin.amount), deposit(coin.vout))
         };
         let inputs = self.coins.iter().map(coin).collect();
         let plan = Plan { inputs, change: Some(sats(self.change)), fee: sats(self.fee) };
@@ -265,7 +265,7 @@ proptest! {
         rate in 1_000u64..30_000,
     ) {
         let wallet = TestWallet::on(NETWORK);
-        let coins: Vec<Coin> = (0..).zip(coins).map(|(n, units)| coin(n, units)).collect();
+        let coins: Vec<Utxo> = (0..).zip(coins).map(|(n, units)| coin(n, units)).collect();
         let wanted = Request { rate: SatPerKvb(rate), ..request(wallet.chain, to, amount, &coins) };
         let Ok(plan) = select(&wanted) else { return Ok(()) };
         prop_assert!(plan.change.is_none_or(|change| change >= sats(546)));

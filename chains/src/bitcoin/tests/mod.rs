@@ -18,7 +18,7 @@ use bitcoin::{
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Digest, Intent, Network,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
@@ -106,7 +106,7 @@ pub(crate) fn request<'a>(
     chain: &'static Chain,
     destination: Destination,
     amount: u64,
-    coins: &'a [Coin],
+    coins: &'a [Utxo],
 ) -> Request<'a> {
     Request {
         input: if chain.cash { super::cash::KEY_INPUT } else { super::KEY_PATH_INPUT },
@@ -141,11 +141,11 @@ pub(crate) const fn deposit(index: u32) -> AddressPath {
 }
 
 /// A UTXO on one of the wallet's first deposit addresses.
-pub(crate) fn coin(number: u32, units: u64) -> Coin {
+pub(crate) fn coin(number: u32, units: u64) -> Utxo {
     let path = deposit(number % 8);
     let outpoint =
         OutPoint { txid: hex::encode(Digest::of(&number.to_be_bytes()).0).into(), vout: number };
-    Coin::new(outpoint, sats(units), path)
+    Utxo::new(outpoint, sats(units), path)
 }
 
 fn keypair(path: AddressPath) -> Keypair {

@@ -22,7 +22,7 @@ fn any_destination() -> impl Strategy<Value = Destination> {
     ]
 }
 
-fn any_coins() -> impl Strategy<Value = Vec<Coin>> {
+fn any_coins() -> impl Strategy<Value = Vec<Utxo>> {
     vec(1u64..2_000_000, 0..9)
         .prop_map(|amounts| (0..).zip(amounts).map(|(n, units)| coin(n, units)).collect())
 }

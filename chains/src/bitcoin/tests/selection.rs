@@ -58,7 +58,7 @@ fn a_utxo_is_added_if_dust_change_would_exceed_the_fee_cap() {
 
 #[test]
 fn the_order_of_the_utxos_does_not_matter() {
-    let mut coins: Vec<Coin> = (1..20).map(|n| coin(n, 10_000 + u64::from(n % 7) * 999)).collect();
+    let mut coins: Vec<Utxo> = (1..20).map(|n| coin(n, 10_000 + u64::from(n % 7) * 999)).collect();
     let forwards = select(&request(bitcoin(), TO, 61_000, &coins)).unwrap();
     coins.reverse();
     assert_eq!(select(&request(bitcoin(), TO, 61_000, &coins)).unwrap(), forwards);
@@ -102,7 +102,7 @@ fn a_fee_over_the_cap_is_refused() {
 #[test]
 fn the_order_of_outputs_does_not_reveal_the_change() {
     let wallet = TestWallet::on(Network::BITCOIN);
-    let mut coins: Vec<Coin> = (0..6).map(|n| coin(n, 50_000)).collect();
+    let mut coins: Vec<Utxo> = (0..6).map(|n| coin(n, 50_000)).collect();
     let same = coins[4].outpoint.txid.clone();
     coins[5].outpoint.txid = same;
     for amount in [120_000, 200_000] {
@@ -130,7 +130,7 @@ fn a_payment_of_dust_is_refused() {
 #[test]
 fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
     let coins = [coin(1, 100_000), coin(2, 70_000), coin(3, 100)];
-    let paid = |amount, coins: &[Coin]| -> Result<_, SelectionError> {
+    let paid = |amount, coins: &[Utxo]| -> Result<_, SelectionError> {
         let mut wanted = request(bitcoin(), TO, amount, coins);
         wanted.includes_fee = true;
         let plan = select(&wanted)?;
@@ -185,7 +185,7 @@ fn an_amount_above_the_total_supply_is_refused() {
 
 #[test]
 fn more_inputs_than_nodes_relay_are_refused() {
-    let coins: Vec<Coin> = (0..1_800).map(|n| coin(n, 1_000)).collect();
+    let coins: Vec<Utxo> = (0..1_800).map(|n| coin(n, 1_000)).collect();
     // The payment needs 1741 UTXOs, but a transaction has room for 1738.
     let inputs = select(&request(bitcoin(), TO, 1_540_000, &coins)).map(|plan| plan.inputs.len());
     assert_eq!(inputs, Err(SelectionError::TooLarge));
@@ -193,7 +193,7 @@ fn more_inputs_than_nodes_relay_are_refused() {
 
 #[test]
 fn a_payment_has_no_more_inputs_than_its_signers_can_sign() {
-    let coins: Vec<Coin> = (0..10).map(|number| coin(number, 10_000)).collect();
+    let coins: Vec<Utxo> = (0..10).map(|number| coin(number, 10_000)).collect();
     let request_for = |amount| Request { most_inputs: 3, ..request(bitcoin(), TO, amount, &coins) };
     assert_eq!(select(&request_for(25_000)).unwrap().inputs.len(), 3);
     assert_eq!(select(&request_for(35_000)), Err(SelectionError::TooLarge));

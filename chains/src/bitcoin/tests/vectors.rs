@@ -173,7 +173,7 @@ fn the_dust_limit_matches_bitcoin_core() {
 fn the_signing_payload_is_the_message_of_bip_341() {
     for inputs in 1..4 {
         let wallet = TestWallet::on(Network::LITECOIN_REGTEST);
-        let coins: Vec<Coin> = (0..inputs).map(|n| coin(n, 70_000)).collect();
+        let coins: Vec<Utxo> = (0..inputs).map(|n| coin(n, 70_000)).collect();
         let to = Destination::P2sh([3; 20]);
         let mut wanted = request(wallet.chain, to, 50_000, &[]);
         wanted.keep = &coins;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{
     Bytes, KeyId, ProposalId, Refusal,
-    key::{ActiveKey, Ceremony, CeremonyPlan, Confirmed, KeyRequest, Proof},
+    key::{ActiveKey, Ceremony, CeremonyPlan, Confirmed, KeyRequest, PossessionStatus},
 };
 use uuid::Uuid;
 
@@ -50,7 +50,7 @@ fn every_state_of_a_key_has_its_step() {
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),
-        proof: Proof::Awaited,
+        proof: PossessionStatus::Awaited,
         public_key: Bytes::default(),
         public_package: Bytes::default(),
         retired: false,
@@ -126,7 +126,7 @@ fn only_letters_with_a_true_sender_reach_their_receivers() {
 #[test]
 fn the_first_member_of_a_pool_generates_the_key() {
     for protocol in Protocol::ALL {
-        if protocol.custody() != strongroom_domain::key::Custody::Whole {
+        if protocol.scheme() != strongroom_domain::key::KeyScheme::Whole {
             continue;
         }
         let pool = || CeremonyPlan { threshold: 1, ..plan(protocol, &[A, B]) };

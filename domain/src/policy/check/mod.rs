@@ -2,7 +2,7 @@
 //! because that changes without the policy.
 
 use super::{
-    Destination, Kind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold, Upkeep,
+    Destination, EffectKind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold, Upkeep,
     Visits,
     rules::{check_requirements, is_quorum},
 };
@@ -271,7 +271,7 @@ impl Policy {
         if let Some(class) = scope.classes.iter().find(|class| !classes.contains(class)) {
             return invalid(format!("`compliance.clients` has no class `{class}`"));
         }
-        let is_permit = demand.kind() == Kind::Permit;
+        let is_permit = demand.kind() == EffectKind::Permit;
         // From the lowest class on: first those to which the rule applies, or for a permit those to which it doesn't.
         if classes.is_sorted_by_key(|class| scope.classes.contains(class) == is_permit) {
             return Ok(());
@@ -293,7 +293,7 @@ impl Policy {
             return invalid("its id belongs to a built-in rule: choose another one");
         }
         match rule.scope.over {
-            Some(_) if rule.demand.kind() == Kind::Permit => {
+            Some(_) if rule.demand.kind() == EffectKind::Permit => {
                 return invalid(
                     "a permit can't have `over`, because it would forbid small amounts",
                 );

@@ -22,7 +22,7 @@ fn step(up_to: u128) -> Step {
     Step { up_to: Amount::new(up_to), require: vec![ask(2, "desk")], delay_s: 0 }
 }
 
-fn add(policy: &mut Policy, demand: impl Into<Demand>) {
+fn add(policy: &mut Policy, demand: impl Into<RuleEffect>) {
     policy.rules.push(rule("x", demand));
 }
 
@@ -106,7 +106,7 @@ fn a_collection_is_admitted_as_a_whole() {
     for (asset, expected) in [(bayc, true), (item, false)] {
         for scope in about(asset) {
             let mut with_rule = policy.clone();
-            with_rule.rules.push(scoped("x", scope, Demand::Forbid));
+            with_rule.rules.push(scoped("x", scope, RuleEffect::Forbid));
             assert_eq!(with_rule.check().is_ok(), expected, "{asset}");
         }
     }
@@ -222,7 +222,7 @@ fn values_exactly_at_a_limit_are_allowed() {
         |p| add(p, Allowlist { cooling_off_s: MAX_WAIT_S }),
         |p| hours(p, &[Day::Monday], 1_439, 1_440),
         |p| tiers(p, (1..=64).map(step).collect()),
-        |p| p.rules.push(scoped("x", above(1), Demand::Forbid)),
+        |p| p.rules.push(scoped("x", above(1), RuleEffect::Forbid)),
     ];
     for (n, change) in changes.iter().enumerate() {
         let mut policy = sound();
@@ -254,9 +254,9 @@ fn values_beyond_a_limit_are_refused() {
         |p| p.prices.as_mut().expect("a source").max_age_s = 0,
         |p| p.prices.as_mut().expect("a source").max_age_s = MAX_PRICE_S + 1,
         |p| p.rules.push(p.rules[0].clone()),
-        |p| p.rules.push(rule("permit", Demand::Permit)),
-        |p| p.rules.push(rule("maker-not-checker", Demand::Forbid)),
-        |p| p.rules.push(scoped("x", above(1), Demand::Permit)),
+        |p| p.rules.push(rule("permit", RuleEffect::Permit)),
+        |p| p.rules.push(rule("maker-not-checker", RuleEffect::Forbid)),
+        |p| p.rules.push(scoped("x", above(1), RuleEffect::Permit)),
         |p| velocity(p, 3_599, ONE),
         |p| velocity(p, MAX_WINDOW_S + 1, ONE),
         |p| velocity(p, DAY, VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX) }),
@@ -287,14 +287,14 @@ fn values_beyond_a_limit_are_refused() {
 fn a_rule_about_values_needs_a_price_source() {
     let value = VelocityLimit::Value { minor_units: Amount::new(1) };
     let demands = [
-        (above(1), Demand::Forbid),
+        (above(1), RuleEffect::Forbid),
         (
             Scope::default(),
-            Demand::Tiers(Tiers { measure: Measure::ReferenceValue, steps: vec![step(1)] }),
+            RuleEffect::Tiers(Tiers { measure: Measure::ReferenceValue, steps: vec![step(1)] }),
         ),
         (
             Scope::default(),
-            Demand::Velocity(Velocity { window_s: DAY, per: LimitPer::All, max: value }),
+            RuleEffect::Velocity(Velocity { window_s: DAY, per: LimitPer::All, max: value }),
         ),
     ];
     for (scope, demand) in demands {
@@ -314,5 +314,5 @@ fn a_policy_is_stored_without_defaults_and_read_back_the_same() {
     let unknown = json.replacen(r#""demand":"permit""#, r#""demand":"permit","more":1"#, 1);
     assert!(serde_json::from_str::<Policy>(&unknown).is_err());
     let inside = r#"{"allowlist":{"cooling_off_s":1,"more":1}}"#;
-    assert!(serde_json::from_str::<Demand>(inside).is_err());
+    assert!(serde_json::from_str::<RuleEffect>(inside).is_err());
 }

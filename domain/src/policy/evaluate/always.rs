@@ -4,15 +4,15 @@
 use super::{Evaluation, RuleAnswer};
 use crate::{
     WalletId,
-    policy::{Kind, Label, PolicyRule, Quorums, RuleVerdict},
+    policy::{EffectKind, Label, PolicyRule, Quorums, RuleVerdict},
     wallet::paid_successor,
 };
 use std::collections::BTreeSet;
 
 /// The kinds of these rules, which use the kinds' names as ids. No rule of a policy may have such
 /// an id.
-pub(in crate::policy) const BUILT_IN_RULES: [Kind; 5] =
-    [Kind::Permit, Kind::Allowlist, Kind::FeeCap, Kind::Approvals, Kind::MakerNotChecker];
+pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] =
+    [EffectKind::Permit, EffectKind::Allowlist, EffectKind::FeeCap, EffectKind::Approvals, EffectKind::MakerNotChecker];
 
 /// Returns why a refill passes rules about the payee.
 pub(in crate::policy) fn refill_reason(wallet: WalletId) -> String {
@@ -73,7 +73,7 @@ impl Evaluation<'_> {
         let asset = self.case.intent.asset;
         let permit = if !asset.is_native() && tokens.get(asset).is_none_or(|token| token.closed) {
             RuleAnswer::refuse(format!("the policy doesn't admit {asset}, or has closed it"))
-        } else if has_rule(Kind::Permit) {
+        } else if has_rule(EffectKind::Permit) {
             RuleAnswer::pass("a rule permits it")
         } else {
             RuleAnswer::refuse("no rule permits it: one must say that this may be paid at all")
@@ -81,12 +81,12 @@ impl Evaluation<'_> {
         let limits_all_fees = |verdict: &RuleVerdict| {
             let is_rule = |rule: &&PolicyRule| rule.id == verdict.rule;
             let rule = self.policy.rules.iter().find(is_rule);
-            verdict.kind == Kind::FeeCap
+            verdict.kind == EffectKind::FeeCap
                 && rule.is_some_and(|rule| self.policy.is_for_all_classes(&rule.scope))
         };
         let fee_cap = if verdicts.iter().any(limits_all_fees) {
             RuleAnswer::pass("a rule limits the fee")
-        } else if has_rule(Kind::FeeCap) {
+        } else if has_rule(EffectKind::FeeCap) {
             RuleAnswer::refuse("only rules for some classes of clients limit the fee")
         } else {
             RuleAnswer::refuse("no rule limits what may be offered to the network")
@@ -106,11 +106,11 @@ impl Evaluation<'_> {
             RuleAnswer::refuse("without the one who asks, too few can approve it")
         };
         let answers = [
-            (Kind::Permit, permit),
-            (Kind::Allowlist, self.allowlist_answer()),
-            (Kind::FeeCap, fee_cap),
-            (Kind::Approvals, approvals),
-            (Kind::MakerNotChecker, maker_not_checker),
+            (EffectKind::Permit, permit),
+            (EffectKind::Allowlist, self.allowlist_answer()),
+            (EffectKind::FeeCap, fee_cap),
+            (EffectKind::Approvals, approvals),
+            (EffectKind::MakerNotChecker, maker_not_checker),
         ];
         for (kind, answer) in answers {
             // A test checks that all names of kinds are labels.

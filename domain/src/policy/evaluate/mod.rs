@@ -7,7 +7,7 @@ mod value;
 pub(super) use always::{BUILT_IN_RULES, refill_reason};
 
 use super::{
-    Case, Cleared, Destination, Kind, Label, Policy, PolicyDecision, PolicyRule, Quorums,
+    PolicyInput, Cleared, Destination, EffectKind, Label, Policy, PolicyDecision, PolicyRule, Quorums,
     Requirement, RuleVerdict, Scope, Threshold, Valuation,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,7 @@ impl RuleAnswer {
         self
     }
 
-    fn verdict(self, rule: Label, kind: Kind) -> RuleVerdict {
+    fn verdict(self, rule: Label, kind: EffectKind) -> RuleVerdict {
         let Self { passed, reason, inputs, .. } = self;
         RuleVerdict { rule, kind, passed, inputs, reason }
     }
@@ -61,7 +61,7 @@ impl RuleAnswer {
 /// A transfer, and what several rules need to know about it.
 pub(crate) struct Evaluation<'a> {
     pub(super) policy: &'a Policy,
-    pub(super) case: &'a Case<'a>,
+    pub(super) case: &'a PolicyInput<'a>,
     /// The destination's entry on the allowlist.
     pub(super) listed: Option<&'a Destination>,
     /// What the transfer is worth, or why its value is unknown.
@@ -69,7 +69,7 @@ pub(crate) struct Evaluation<'a> {
 }
 
 impl Policy {
-    pub fn evaluate(&self, case: &Case<'_>) -> PolicyDecision {
+    pub fn evaluate(&self, case: &PolicyInput<'_>) -> PolicyDecision {
         let intent = case.intent;
         let evaluation = Evaluation {
             policy: self,

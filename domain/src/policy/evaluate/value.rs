@@ -2,13 +2,13 @@
 
 use crate::{
     Amount, Asset, Timestamp,
-    policy::{Case, Policy, Valuation},
+    policy::{PolicyInput, Policy, Valuation},
     price::Prices,
 };
 
 impl Policy {
     /// Returns the transfer's value, at the price of its first evaluation or at the newest one.
-    pub(super) fn priced(&self, case: &Case<'_>) -> Result<Valuation, String> {
+    pub(super) fn priced(&self, case: &PolicyInput<'_>) -> Result<Valuation, String> {
         let asset = case.intent.asset;
         let Some(source) = &self.prices else {
             return Err("the policy names no source of prices".to_owned());

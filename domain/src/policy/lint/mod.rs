@@ -1,7 +1,7 @@
 //! Finds what people should know about a policy before they vote on it: rules without effect,
 //! contradictions, and holes. [`Policy::check`] refuses invalid policies.
 
-use super::{Groups, Kind, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
+use super::{Groups, EffectKind, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
 use crate::{Asset, Network};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -24,14 +24,14 @@ pub enum FindingKind {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Finding {
+pub struct LintFinding {
     /// The rule's id, `bookings`, `token-` and a symbol, or `network-` and a name.
     pub rule: Label,
     pub kind: FindingKind,
     pub reason: String,
 }
 
-impl Finding {
+impl LintFinding {
     /// About a token that can be mistaken for another one. Always `Some`, because every symbol
     /// makes a label.
     pub fn of_token(token: Asset, reason: String) -> Option<Self> {
@@ -41,10 +41,10 @@ impl Finding {
 }
 
 /// Returns all findings, in the order of the rules' ids.
-pub fn lint(policy: &Policy, groups: &Groups) -> Vec<Finding> {
+pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     let mut findings = BTreeSet::new();
     let mut add = |rule: &PolicyRule, kind, reason: String| {
-        findings.insert(Finding { rule: rule.id.clone(), kind, reason });
+        findings.insert(LintFinding { rule: rule.id.clone(), kind, reason });
     };
     for rule in &policy.rules {
         if let Some(reason) = why_never_applies(policy, rule) {
@@ -62,13 +62,13 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<Finding> {
     findings.into_iter().collect()
 }
 
-fn unlimited_book_transfers(policy: &Policy) -> Option<Finding> {
+fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     if policy.bookings.is_empty() || policy.limits_book_transfers() {
         return None;
     }
     let reason = "its approvers can move every balance to one account: add a `book-velocity` rule"
         .to_owned();
-    Some(Finding {
+    Some(LintFinding {
         rule: Label::try_from("bookings".to_owned()).ok()?,
         kind: FindingKind::Hole,
         reason,
@@ -77,7 +77,7 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<Finding> {
 
 /// Finds networks on which the server is believed, and rules that need every observer. `enrolled` is the number of
 /// observers in the charter, if it is known.
-pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<Finding> {
+pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
     let mut findings = Vec::new();
     // A limit on the value leaves only small deposits to the server. Any other scope leaves whole wallets or assets.
     let is_observed = |network: &Network| {
@@ -95,24 +95,24 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<Finding> 
         let reason = format!(
             "a stolen server can invent deposits on {network}: add a rule with the check `observers:1` for all of it"
         );
-        findings.push(Finding { rule, kind: FindingKind::Hole, reason });
+        findings.push(LintFinding { rule, kind: FindingKind::Hole, reason });
     }
     for (rule, count) in policy.observer_rules() {
         if rule.scope.over.is_some() {
             let reason = "a compromised server can invent any number of deposits below its `over`"
                 .to_owned();
-            findings.push(Finding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
+            findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
         if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
             let reason = "deposits wait whenever one observer is away: enrol another".to_owned();
-            findings.push(Finding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
+            findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
     }
     findings
 }
 
 /// Finds tokens of one network whose symbols look alike: `usdc` and `usdce`, or `dai` and `da1`.
-fn similar_tokens(policy: &Policy) -> Vec<Finding> {
+fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
     // Returns the same text for symbols that look the same.
     let normalise = |symbol: &str| symbol.to_lowercase().replace('0', "o").replace(['1', 'i'], "l");
     let mut findings = Vec::new();
@@ -127,14 +127,14 @@ fn similar_tokens(policy: &Policy) -> Vec<Finding> {
                 "{asset} can be mistaken for {other}: compare the whole id {} with its issuer's page",
                 token.id
             );
-            findings.extend(Finding::of_token(*asset, reason));
+            findings.extend(LintFinding::of_token(*asset, reason));
         }
     }
     findings
 }
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &PolicyRule> {
-    policy.rules.iter().filter(|rule| rule.demand.kind() == Kind::Permit)
+    policy.rules.iter().filter(|rule| rule.demand.kind() == EffectKind::Permit)
 }
 
 /// Returns the assets in a scope.
@@ -176,7 +176,7 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
         return None;
     }
     // Neither do book transfers.
-    if rule.demand.kind() == Kind::BookVelocity {
+    if rule.demand.kind() == EffectKind::BookVelocity {
         return rule.demand.inner().never_applies(&scope_assets);
     }
     let destinations =
@@ -190,7 +190,7 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     if let Some(reason) = rule.demand.inner().never_applies(&scope_assets) {
         return Some(reason);
     }
-    if rule.demand.kind() != Kind::Permit
+    if rule.demand.kind() != EffectKind::Permit
         && !permits(policy).any(|permit| overlap(policy, &permit.scope, scope))
     {
         return Some("no permit covers a transfer in its scope".to_owned());
@@ -208,7 +208,7 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<St
     for (_, require) in own_requirements {
         // A person counts once, so other people must give the approvals that other rules ask for.
         let other_approvals = policy.required().filter(|(other, _)| {
-            other.demand.kind() == Kind::Approvals
+            other.demand.kind() == EffectKind::Approvals
                 && other.id != rule.id
                 && other.scope.covers(&rule.scope)
         });

@@ -55,11 +55,11 @@ fn a_rule_that_can_never_fire_is_found() {
     let nobody = Scope { destinations: BTreeSet::from([label("nobody")]), ..Scope::default() };
     let elsewhere = Scope { networks: BTreeSet::from([Network::ETHEREUM_DEV]), ..only(LTC) };
     for (scope, demand) in [
-        (nobody, Demand::Forbid),
-        (elsewhere, Demand::Forbid),
-        (only(ETH), Demand::Delay(Delay { seconds: 60 })),
+        (nobody, RuleEffect::Forbid),
+        (elsewhere, RuleEffect::Forbid),
+        (only(ETH), RuleEffect::Delay(Delay { seconds: 60 })),
         (only(LTC), ceiling(ETH, 1)),
-        (only(LTC), Demand::FeeCap(FeeCap { asset: ETH, max: Amount::new(1) })),
+        (only(LTC), RuleEffect::FeeCap(FeeCap { asset: ETH, max: Amount::new(1) })),
     ] {
         let policy = clean([scoped("x-never", scope, demand)]);
         finds(&policy, "x-never", FindingKind::CanNeverFire);
@@ -70,7 +70,7 @@ fn a_rule_that_can_never_fire_is_found() {
 
 #[test]
 fn rules_that_contradict_each_other_are_found() {
-    let forbidden = clean([rule("x-forbid", Demand::Forbid)]);
+    let forbidden = clean([rule("x-forbid", RuleEffect::Forbid)]);
     finds(&forbidden, "a-permit", FindingKind::Contradicts);
     let hours = |id, from_minute, to_minute| {
         let days = BTreeSet::from([Day::Monday]);

@@ -13,7 +13,7 @@ pub struct Allowlist {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct AllowlistText {
-    cooling_off: Span,
+    cooling_off: TimeSpan,
 }
 
 impl RuleKind for Allowlist {
@@ -69,7 +69,7 @@ impl RuleParameters for Allowlist {
     }
 
     fn write(&self, _: &Policy) -> AllowlistText {
-        AllowlistText { cooling_off: Span(self.cooling_off_s) }
+        AllowlistText { cooling_off: TimeSpan(self.cooling_off_s) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
@@ -81,7 +81,7 @@ impl Policy {
     /// Returns the longest time that a rule lets a new destination wait.
     pub fn cooling_off_s(&self) -> u64 {
         let waits = self.rules.iter().filter_map(|rule| {
-            let Demand::Allowlist(Allowlist { cooling_off_s }) = rule.demand else { return None };
+            let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = rule.demand else { return None };
             Some(cooling_off_s)
         });
         waits.max().unwrap_or(0)
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn allowlisted_selects_every_entry_but_any() {
         let scope = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
-        let mut closed = policy([PolicyRule { scope, ..rule("x-no", Demand::Forbid) }]);
+        let mut closed = policy([PolicyRule { scope, ..rule("x-no", RuleEffect::Forbid) }]);
         closed.prices = None;
         let entry = |to: &str, name: &str| Destination {
             network: LTC.network(),

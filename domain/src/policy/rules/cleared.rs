@@ -4,7 +4,7 @@
 use super::prelude::*;
 use crate::{
     ClientId, WalletId,
-    clearance::Check,
+    clearance::ScreeningCheck,
     deposit::DepositSeen,
     policy::{
         Threshold,
@@ -23,7 +23,7 @@ const DEFAULT_CLEARANCE_S: u64 = 86_400;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cleared {
-    pub check: Check,
+    pub check: ScreeningCheck,
     /// Signers accept no answer that is older.
     pub max_age_s: u64,
 }
@@ -31,9 +31,9 @@ pub struct Cleared {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct ClearedText {
-    check: Check,
+    check: ScreeningCheck,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    max_age: Option<Span>,
+    max_age: Option<TimeSpan>,
 }
 
 impl RuleKind for Cleared {
@@ -48,7 +48,7 @@ impl RuleKind for Cleared {
 
     fn text(&self, _: &Tokens) -> Phrase {
         let Self { check, max_age_s } = self;
-        if let Check::Observers(_) = check {
+        if let ScreeningCheck::Observers(_) = check {
             return phrase!(
                 "observers ({}) must see deposits, the end of payments, and reserves on their chain",
                 check
@@ -61,12 +61,12 @@ impl RuleKind for Cleared {
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
         // A stolen server can invent a client, or lower a client's class.
         let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
-        if matches!(self.check, Check::Observers(_)) && !is_about_wallets {
+        if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
             return check::invalid(
                 "observers look at wallets: remove clients, classes, destinations and initiators",
             );
         }
-        if self.check == Check::Lists {
+        if self.check == ScreeningCheck::Lists {
             return check::invalid(
                 "lists apply to everything: name those that are needed in `compliance`",
             );
@@ -89,14 +89,14 @@ impl RuleParameters for Cleared {
     fn write(&self, _: &Policy) -> ClearedText {
         // The age doesn't matter to observers.
         let is_left_out =
-            matches!(self.check, Check::Observers(_)) && self.max_age_s == DEFAULT_CLEARANCE_S;
-        let max_age = (!is_left_out).then_some(Span(self.max_age_s));
+            matches!(self.check, ScreeningCheck::Observers(_)) && self.max_age_s == DEFAULT_CLEARANCE_S;
+        let max_age = (!is_left_out).then_some(TimeSpan(self.max_age_s));
         ClearedText { check: self.check.clone(), max_age }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
         old.is_none_or(|old| match (&self.check, &old.check) {
-            (Check::Observers(count), Check::Observers(old_count)) => count >= old_count,
+            (ScreeningCheck::Observers(count), ScreeningCheck::Observers(old_count)) => count >= old_count,
             (check, old_check) => check == old_check && self.max_age_s <= old.max_age_s,
         })
     }
@@ -104,7 +104,7 @@ impl RuleParameters for Cleared {
 
 impl Cleared {
     /// Adds what the rule demands. If several rules demand the same check, the lowest age counts.
-    pub(in crate::policy) fn add_to(&self, checks: &mut BTreeMap<Check, u64>) {
+    pub(in crate::policy) fn add_to(&self, checks: &mut BTreeMap<ScreeningCheck, u64>) {
         let lowest_age_s = checks.entry(self.check.clone()).or_insert(self.max_age_s);
         *lowest_age_s = (*lowest_age_s).min(self.max_age_s);
     }
@@ -125,7 +125,7 @@ pub struct ArrivedDeposit<'a> {
 impl PolicyRule {
     /// The number of observers that it demands. Such a rule says nothing about the request of a transfer.
     pub(in crate::policy) const fn observers(&self) -> Option<u8> {
-        if let Demand::Cleared(Cleared { check: Check::Observers(count), .. }) = &self.demand {
+        if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) = &self.demand {
             Some(*count)
         } else {
             None
@@ -136,10 +136,10 @@ impl PolicyRule {
 impl Policy {
     /// Returns what compliance must clear before a deposit is credited, and the highest age of its
     /// answer in seconds. Rules for certain destinations or initiators don't concern deposits.
-    pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<Check, u64> {
+    pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {
-            if let (Demand::Cleared(cleared), None) = (&rule.demand, rule.observers()) {
+            if let (RuleEffect::Cleared(cleared), None) = (&rule.demand, rule.observers()) {
                 cleared.add_to(&mut checks);
             }
         }
@@ -197,8 +197,8 @@ impl Policy {
 mod tests {
     use crate::{
         WalletId,
-        clearance::Check,
-        deposit::{BlockRef, DepositSeen, Origin},
+        clearance::ScreeningCheck,
+        deposit::{BlockRef, DepositSeen, DepositOrigin},
         policy::{tests::inputs::*, *},
         wallet::Tier,
     };
@@ -208,9 +208,9 @@ mod tests {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
         let mut input = TestTransfer::new();
         input.passes(&policy);
-        assert_eq!(input.ask(&policy).checks, [(Check::TravelRule, 3_600)].into());
+        assert_eq!(input.ask(&policy).checks, [(ScreeningCheck::TravelRule, 3_600)].into());
         // No service is asked about a transfer that another rule refuses.
-        policy.rules.push(rule("z-never", Demand::Forbid));
+        policy.rules.push(rule("z-never", RuleEffect::Forbid));
         assert_eq!(input.ask(&policy).checks, [].into());
         input.intent.amount = Amount::new(1);
         policy.rules.clear();
@@ -236,7 +236,7 @@ mod tests {
             account: input.intent.account,
             asset: LTC,
             amount: Amount::new(100),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place: "place".to_owned(),
             block: BlockRef { height: 1, hash: "hash".into() },
             senders: None,
@@ -254,7 +254,7 @@ mod tests {
             prices: &input.prices,
         };
         let is_checked = |scope: Scope| {
-            let demand = Demand::Cleared(Cleared { check: Check::Ownership, max_age_s: DAY });
+            let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::Ownership, max_age_s: DAY });
             !policy([scoped("x-own", scope, demand)]).checks_of(&arrival).is_empty()
         };
         let over = |over| Scope { over: Some(over), ..Scope::default() };

@@ -28,14 +28,14 @@ impl RuleKind for Delay {
 }
 
 impl RuleParameters for Delay {
-    type InFile = Span;
+    type InFile = TimeSpan;
 
-    fn read(span: Span, _: &Policy) -> Result<Self, QuantityError> {
+    fn read(span: TimeSpan, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { seconds: span.0 })
     }
 
-    fn write(&self, _: &Policy) -> Span {
-        Span(self.seconds)
+    fn write(&self, _: &Policy) -> TimeSpan {
+        TimeSpan(self.seconds)
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {

@@ -85,7 +85,7 @@ mod tests {
                 rule("ceiling", ceiling(asset, 10)),
                 rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
                 rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
-                scoped("threshold", over, Demand::Forbid),
+                scoped("threshold", over, RuleEffect::Forbid),
             ]))
         };
         let on_ethereum = sentences(Network::ETHEREUM);

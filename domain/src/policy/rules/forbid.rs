@@ -24,7 +24,7 @@ mod tests {
     #[test]
     fn forbid_beats_permit_wherever_it_stands() {
         let input = TestTransfer::new();
-        let mut forbidden = policy([rule("x-forbid", Demand::Forbid)]);
+        let mut forbidden = policy([rule("x-forbid", RuleEffect::Forbid)]);
         input.is_refused(&forbidden, "x-forbid");
         forbidden.rules.rotate_right(1);
         input.is_refused(&forbidden, "x-forbid");

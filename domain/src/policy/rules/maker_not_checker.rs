@@ -28,7 +28,7 @@ mod tests {
         input.passes(&asks_everybody);
         input.maker = PersonId(id(1));
         input.is_refused(&asks_everybody, "maker-not-checker");
-        input.passes(&policy([rule("x-mnc", Demand::MakerNotChecker)]));
+        input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
         assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, ErrorCode::MakerChecker);
     }
 }

@@ -32,12 +32,12 @@ use std::fmt;
 
 /// What most kinds need.
 mod prelude {
-    pub(super) use super::{Demand, RuleKind, RuleParameters, VelocityLimit};
+    pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
         Amount, Asset, Network, Refusal, Tokens, WalletId,
         policy::{
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
-            RuleAnswer, Scope, Span, check, evaluate::fits, lint, quantity::read_asset_amount,
+            RuleAnswer, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
         statement::{Phrase, duration, phrase},
         wallet::Tier,
@@ -101,7 +101,7 @@ trait RuleParameters: Sized {
     fn tightens(&self, old: Option<&Self>) -> bool;
 }
 
-/// Makes the types that have a case for each kind: `Demand` and `Kind` for the log, and `RuleText` for policy files. A
+/// Makes the types that have a case for each kind: `RuleEffect` and `EffectKind` for the log, and `RuleText` for policy files. A
 /// kind without parameters is a switch there, such as `permit = true`.
 macro_rules! rules {
     (
@@ -114,18 +114,18 @@ macro_rules! rules {
 
         /// What a rule demands.
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-        pub enum Demand {
+        pub enum RuleEffect {
             $(#[serde(rename = $switch_id)] $Switch,)*
             $(#[serde(rename = $id)] $Rule($Rule),)*
         }
 
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-        pub enum Kind {
+        pub enum EffectKind {
             $(#[serde(rename = $switch_id)] $Switch,)*
             $(#[serde(rename = $id)] $Rule,)*
         }
 
-        impl Kind {
+        impl EffectKind {
             pub const ALL: &'static [Self] = &[$(Self::$Switch,)* $(Self::$Rule,)*];
 
             /// The name in policies, decisions and `docs/operate/policy-rules.md`.
@@ -144,14 +144,14 @@ macro_rules! rules {
 
         /// The file of each kind.
         #[cfg(test)]
-        pub(super) const SOURCES: &[(Kind, &str)] = &[
-            $((Kind::$Switch, include_str!(concat!(stringify!($switch), ".rs"))),)*
-            $((Kind::$Rule, include_str!(concat!(stringify!($field), ".rs"))),)*
+        pub(super) const SOURCES: &[(EffectKind, &str)] = &[
+            $((EffectKind::$Switch, include_str!(concat!(stringify!($switch), ".rs"))),)*
+            $((EffectKind::$Rule, include_str!(concat!(stringify!($field), ".rs"))),)*
         ];
 
-        impl Demand {
-            pub const fn kind(&self) -> Kind {
-                match self { $(Self::$Switch => Kind::$Switch,)* $(Self::$Rule(_) => Kind::$Rule,)* }
+        impl RuleEffect {
+            pub const fn kind(&self) -> EffectKind {
+                match self { $(Self::$Switch => EffectKind::$Switch,)* $(Self::$Rule(_) => EffectKind::$Rule,)* }
             }
 
             pub(crate) fn inner(&self) -> &dyn RuleKind {
@@ -167,7 +167,7 @@ macro_rules! rules {
             }
         }
 
-        $(impl From<$Rule> for Demand {
+        $(impl From<$Rule> for RuleEffect {
             fn from(rule: $Rule) -> Self {
                 Self::$Rule(rule)
             }
@@ -187,10 +187,10 @@ macro_rules! rules {
 
         impl RuleText {
             /// Returns all demands, although a rule must have exactly one.
-            fn demands(&mut self, policy: &Policy) -> Result<Vec<Demand>, QuantityError> {
+            fn demands(&mut self, policy: &Policy) -> Result<Vec<RuleEffect>, QuantityError> {
                 let mut demands = Vec::new();
                 $(match self.$switch {
-                    Some(true) => demands.push(Demand::$Switch),
+                    Some(true) => demands.push(RuleEffect::$Switch),
                     Some(false) => return Err(QuantityError::Off($switch_id)),
                     None => {}
                 })*
@@ -211,8 +211,8 @@ macro_rules! rules {
                 let id = Some(rule.id.clone());
                 let mut text = Self { id, $($set: scope.$set,)* over, ..Self::default() };
                 match &rule.demand {
-                    $(Demand::$Switch => text.$switch = Some(true),)*
-                    $(Demand::$Rule(rule) => text.$field = Some(rule.write(policy)),)*
+                    $(RuleEffect::$Switch => text.$switch = Some(true),)*
+                    $(RuleEffect::$Rule(rule) => text.$field = Some(rule.write(policy)),)*
                 }
                 text
             }
@@ -254,7 +254,7 @@ rules! {
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for EffectKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.id())
     }

@@ -70,7 +70,7 @@ impl Policy {
                 && fits(&rule.scope.networks, &network)
         };
         let answers = self.rules.iter().filter(applies).filter_map(|rule| {
-            let Demand::Compromise(Compromise { answer }) = rule.demand else { return None };
+            let RuleEffect::Compromise(Compromise { answer }) = rule.demand else { return None };
             Some((&rule.id, answer))
         });
         answers.max_by_key(|(_, answer)| *answer == OnCompromise::Rotate)
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn compromise_concerns_no_payment_and_rotation_beats_a_refresh() {
         let input = TestTransfer::new();
-        let on = |answer| Demand::Compromise(Compromise { answer });
+        let on = |answer| RuleEffect::Compromise(Compromise { answer });
         let both = policy([
             rule("x-refresh", on(OnCompromise::Refresh)),
             scoped(
@@ -99,7 +99,7 @@ mod tests {
         ]);
         input.passes(&both);
         let verdicts = input.ask(&both).verdicts;
-        assert!(verdicts.iter().all(|verdict| verdict.kind != Kind::Compromise));
+        assert!(verdicts.iter().all(|verdict| verdict.kind != EffectKind::Compromise));
         let network = input.intent.network();
         let answer = |wallet| both.on_compromise(WalletId(id(wallet)), Tier::Hot, network);
         assert_eq!(answer(3), Some((&label("y-rotate"), OnCompromise::Rotate)));

@@ -28,7 +28,7 @@ mod tests {
     #[test]
     fn own_wallets_allows_refills_and_no_payment() {
         let mut input = TestTransfer::new();
-        let closed = policy([rule("x-own", Demand::OwnWallets)]);
+        let closed = policy([rule("x-own", RuleEffect::OwnWallets)]);
         input.is_refused(&closed, "x-own");
         input.refills = Some(WalletId(id(40)));
         // It needs no place on the allowlist.

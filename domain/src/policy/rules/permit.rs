@@ -1,6 +1,6 @@
 //! Permits transfers. At least one such rule must apply to each.
 
-use super::{Kind, prelude::*};
+use super::{EffectKind, prelude::*};
 use crate::FundsModel;
 use lint::{assets, overlap};
 
@@ -18,7 +18,7 @@ impl RuleKind for Permit {
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let forbids_all =
-            |other: &&PolicyRule| other.demand == Demand::Forbid && other.scope.covers(&rule.scope);
+            |other: &&PolicyRule| other.demand == RuleEffect::Forbid && other.scope.covers(&rule.scope);
         let contradictions = policy.rules.iter().filter(forbids_all).map(|other| {
             let reason = format!("rule {} forbids everything that it permits", other.id);
             (FindingKind::Contradicts, reason)
@@ -44,7 +44,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         let has_rule =
             |kind| policy.rules.iter().filter(reaches).any(|other| other.demand.kind() == kind);
         let has_fee_cap = policy.rules.iter().filter(reaches).any(|other| {
-            matches!(&other.demand, Demand::FeeCap(cap) if cap.asset == asset.network().native_asset())
+            matches!(&other.demand, RuleEffect::FeeCap(cap) if cap.asset == asset.network().native_asset())
         });
         // Several networks can move the same coins, so the settings of each one with a destination count.
         let pays = |network: &Network| network.holds(asset) && fits(&rule.scope.networks, network);
@@ -55,7 +55,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
                 .push(format!("{asset} may be paid, but the allowlist has nobody who can get it"));
             continue;
         }
-        if !has_rule(Kind::Approvals) && !has_rule(Kind::Tiers) {
+        if !has_rule(EffectKind::Approvals) && !has_rule(EffectKind::Tiers) {
             reasons
                 .push(format!("no rule{whose} asks for approvals of {asset}, so none can be paid"));
         }
@@ -76,12 +76,12 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
                 ));
             }
         }
-        if !has_rule(Kind::Velocity) {
+        if !has_rule(EffectKind::Velocity) {
             reasons.push(format!("no rule{whose} limits how much {asset} goes out over time"));
         }
         // One transfer can't pay more than its wallet may pay over time.
         let is_limited = policy.limits(&rule.scope, Some(asset));
-        if !is_limited && !has_rule(Kind::Tiers) && !has_rule(Kind::WalletCeiling) {
+        if !is_limited && !has_rule(EffectKind::Tiers) && !has_rule(EffectKind::WalletCeiling) {
             reasons.push(format!("no rule{whose} limits how much {asset} one transfer may pay"));
         }
     }
@@ -102,7 +102,7 @@ mod tests {
         only_eth.rules.push(scoped(
             "x-permit-ltc",
             Scope { networks: BTreeSet::from([Network::LITECOIN_REGTEST]), ..Scope::default() },
-            Demand::Permit,
+            RuleEffect::Permit,
         ));
         input.passes(&only_eth);
     }

@@ -51,7 +51,7 @@ struct StepText {
     up_to: String,
     require: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    delay: Option<Span>,
+    delay: Option<TimeSpan>,
 }
 
 impl RuleKind for Tiers {
@@ -152,7 +152,7 @@ impl RuleParameters for Tiers {
         let step = |step: &Step| StepText {
             up_to: format_amount(step.up_to, places),
             require: step.require.iter().map(ToString::to_string).collect(),
-            delay: Some(Span(step.delay_s)).filter(|span| span.0 > 0),
+            delay: Some(TimeSpan(step.delay_s)).filter(|span| span.0 > 0),
         };
         let by_value = asset.is_none().then_some(true);
         TiersText { asset, by_value, steps: self.steps.iter().map(step).collect() }

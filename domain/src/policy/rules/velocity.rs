@@ -53,7 +53,7 @@ pub enum VelocityLimit {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct VelocityText {
-    window: Span,
+    window: TimeSpan,
     per: LimitPer,
     max: String,
 }
@@ -164,7 +164,7 @@ impl RuleParameters for Velocity {
     }
 
     fn write(&self, policy: &Policy) -> VelocityText {
-        VelocityText { window: Span(self.window_s), per: self.per, max: self.max.write(policy) }
+        VelocityText { window: TimeSpan(self.window_s), per: self.per, max: self.max.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
@@ -281,7 +281,7 @@ impl Policy {
             let asset_scope = Scope { assets: [asset].into(), ..scope.clone() };
             self.rules.iter().any(|PolicyRule { scope, demand, .. }| {
                 // Limits for each payee, client or initiator, or of a number, allow any sum.
-                let Demand::Velocity(velocity) = demand else { return false };
+                let RuleEffect::Velocity(velocity) = demand else { return false };
                 matches!(velocity.per, LimitPer::Wallet | LimitPer::All)
                     && !matches!(velocity.max, VelocityLimit::Count { .. })
                     && velocity.only_asset().is_none_or(|limited| limited == asset)
@@ -303,7 +303,7 @@ impl Policy {
         let (wallets, clients) = wallets_and_clients;
         let mut limits = Vec::new();
         for PolicyRule { id, scope, demand } in &self.rules {
-            let Demand::Velocity(Velocity { window_s, per, max }) = *demand else { continue };
+            let RuleEffect::Velocity(Velocity { window_s, per, max }) = *demand else { continue };
             let is_limited = |group: &&CountedFor| {
                 group.per() == per && scope.concerns(group, self, wallets, clients)
             };
@@ -331,7 +331,7 @@ mod tests {
     use crate::{
         PersonId, WalletId,
         policy::{tests::inputs::*, *},
-        usage::{CountedFor, Requested},
+        usage::{CountedFor, CountedRequest},
     };
 
     /// The limit is `rules[4]`, after the four rules that every policy of `inputs` has.
@@ -369,19 +369,19 @@ mod tests {
     fn velocity_is_counted_separately_for_each_kind_of_limit() {
         let mut input = TestTransfer::new();
         let other = WalletId(id(77));
-        input.usage.count(Requested { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
+        input.usage.count(CountedRequest { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
         let other = ClientId(id(77));
         input
             .usage
-            .count(Requested { client: other, ..input.earlier_request(21, at(0), 10, None) });
+            .count(CountedRequest { client: other, ..input.earlier_request(21, at(0), 10, None) });
         let other = address("rltc1qbank");
         input
             .usage
-            .count(Requested { destination: other, ..input.earlier_request(22, at(0), 100, None) });
+            .count(CountedRequest { destination: other, ..input.earlier_request(22, at(0), 100, None) });
         let other = PersonId(id(77));
         input
             .usage
-            .count(Requested { initiator: other, ..input.earlier_request(23, at(0), 1_000, None) });
+            .count(CountedRequest { initiator: other, ..input.earlier_request(23, at(0), 1_000, None) });
         for (per, sum) in [
             (LimitPer::Wallet, 1_210),
             (LimitPer::Client, 1_201),
@@ -398,7 +398,7 @@ mod tests {
     fn velocity_counts_transfers_of_the_assets_that_its_scope_names() {
         let mut input = TestTransfer::new();
         input.before(20, at(0), 1, None);
-        input.usage.count(Requested { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
+        input.usage.count(CountedRequest { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
         let max = |transfers| VelocityLimit::Count { transfers };
         input.passes(&velocity(DAY, LimitPer::All, max(3)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(2)), "x-velocity");
@@ -424,7 +424,7 @@ mod tests {
         input.passes(&velocity(DAY, LimitPer::All, max(635)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
         // There is no price of the other asset even now.
-        input.usage.count(Requested { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });
+        input.usage.count(CountedRequest { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });
         input.is_refused(&velocity(DAY, LimitPer::All, max(1_000_000)), "x-velocity");
     }
 
@@ -436,7 +436,7 @@ mod tests {
         input.before(20, at(0), 50, None);
         input.before(21, at(0), 5, None);
         let other = WalletId(id(77));
-        input.usage.count(Requested { wallet: other, ..input.earlier_request(22, at(0), 7, None) });
+        input.usage.count(CountedRequest { wallet: other, ..input.earlier_request(22, at(0), 7, None) });
         let mut limited = velocity(3_600, LimitPer::Wallet, units(100));
         let used = |policy: &Policy, time| {
             let used = policy.limits_used(

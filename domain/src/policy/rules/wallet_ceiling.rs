@@ -81,7 +81,7 @@ impl RuleKind for WalletCeiling {
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let colder = &self.colder;
         let is_closed = |other: &PolicyRule| {
-            other.demand == Demand::OwnWallets && fits(&other.scope.wallets, colder)
+            other.demand == RuleEffect::OwnWallets && fits(&other.scope.wallets, colder)
         };
         if policy.rules.iter().any(is_closed)
             || !lint::assets(policy, &rule.scope).contains(&self.asset)
@@ -134,7 +134,7 @@ impl Policy {
     ) -> Option<&WalletCeiling> {
         let (network, tier) = network_and_tier;
         let ceilings = self.rules.iter().filter_map(|rule| {
-            let Demand::WalletCeiling(ceiling) = &rule.demand else { return None };
+            let RuleEffect::WalletCeiling(ceiling) = &rule.demand else { return None };
             let scope = &rule.scope;
             let applies =
                 scope.is_about_wallets() && scope.fits_wallet(wallet, network, tier, asset);

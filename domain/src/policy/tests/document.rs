@@ -32,7 +32,7 @@ fn rows() -> BTreeMap<String, Vec<String>> {
 #[test]
 fn every_kind_of_rule_has_a_row_and_every_row_is_a_kind() {
     let rows: BTreeSet<_> = rows().into_keys().collect();
-    let kinds: BTreeSet<_> = Kind::ALL.iter().map(|kind| kind.id().to_owned()).collect();
+    let kinds: BTreeSet<_> = EffectKind::ALL.iter().map(|kind| kind.id().to_owned()).collect();
     assert_eq!(rows, kinds);
 }
 
@@ -44,7 +44,7 @@ fn every_kind_of_rule_has_tests_in_its_file() {
         // These two judge no withdrawal.
         let is_compared = decisions.contains(&format!("\"kind\": \"{kind}\""))
             || file.contains(".verdict(")
-            || [Kind::Compromise, Kind::BookVelocity].contains(kind);
+            || [EffectKind::Compromise, EffectKind::BookVelocity].contains(kind);
         assert!(
             is_compared,
             "no test of {kind} compares a whole verdict with `TestTransfer::verdict`"
@@ -59,7 +59,7 @@ fn the_guide_for_new_rules_shows_a_whole_file() {
 }
 
 /// Returns the demands that the page shows.
-pub(super) fn examples() -> Vec<Demand> {
+pub(super) fn examples() -> Vec<RuleEffect> {
     let examples = rows().into_values().map(|cells| cells[3].trim_matches('`').to_owned());
     examples.map(|example| serde_json::from_str(&example).expect("a demand")).collect()
 }
@@ -68,7 +68,7 @@ pub(super) fn examples() -> Vec<Demand> {
 fn every_example_of_the_page_is_a_rule_that_a_policy_may_have() {
     for (kind, cells) in rows() {
         let example = cells[3].trim_matches('`');
-        let demand: Demand =
+        let demand: RuleEffect =
             serde_json::from_str(example).unwrap_or_else(|error| panic!("{example}: {error}"));
         assert_eq!(demand.kind().id(), kind);
         assert_eq!(serde_json::to_string(&demand).expect("JSON"), example, "as the log writes it");
@@ -80,13 +80,13 @@ fn every_example_of_the_page_is_a_rule_that_a_policy_may_have() {
 
 #[test]
 fn the_names_of_kinds_are_labels_and_are_read_back() {
-    for kind in Kind::ALL {
+    for kind in EffectKind::ALL {
         assert!(Label::try_from(kind.id().to_owned()).is_ok());
         let json = format!("\"{}\"", kind.id());
-        assert_eq!(serde_json::from_str::<Kind>(&json).expect("a kind"), *kind);
+        assert_eq!(serde_json::from_str::<EffectKind>(&json).expect("a kind"), *kind);
         assert_eq!(serde_json::to_string(kind).expect("JSON"), json);
     }
-    assert!(serde_json::from_str::<Kind>("\"teleport\"").is_err());
+    assert!(serde_json::from_str::<EffectKind>("\"teleport\"").is_err());
 }
 
 #[test]

@@ -5,9 +5,9 @@ use crate::policy::*;
 use crate::{
     AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, PersonId, Timestamp,
     TransferId, WalletId,
-    clearance::Check,
+    clearance::ScreeningCheck,
     price::{PriceEvent, Prices, Quoted},
-    usage::{Requested, Usage},
+    usage::{CountedRequest, Usage},
     wallet::{Tier, Wallet},
 };
 use std::collections::BTreeMap;
@@ -40,22 +40,22 @@ pub(in crate::policy) fn ask(approvals: u8, group: &str) -> Requirement {
     Requirement { approvals, group: label(group) }
 }
 
-pub(in crate::policy) fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+pub(in crate::policy) fn rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
     PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
 }
 
-pub(in crate::policy) fn scoped(id: &str, scope: Scope, demand: impl Into<Demand>) -> PolicyRule {
+pub(in crate::policy) fn scoped(id: &str, scope: Scope, demand: impl Into<RuleEffect>) -> PolicyRule {
     PolicyRule { id: label(id), scope, demand: demand.into() }
 }
 
 /// Compliance must clear the travel rule.
-pub(in crate::policy) fn cleared(max_age_s: u64) -> Demand {
-    Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s })
+pub(in crate::policy) fn cleared(max_age_s: u64) -> RuleEffect {
+    RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s })
 }
 
 /// So many observers must agree.
-pub(in crate::policy) fn observers(count: u8) -> Demand {
-    Demand::Cleared(Cleared { check: Check::Observers(count), max_age_s: DAY })
+pub(in crate::policy) fn observers(count: u8) -> RuleEffect {
+    RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), max_age_s: DAY })
 }
 
 pub(in crate::policy) fn fee_cap(id: &str, asset: Asset, max: u128) -> PolicyRule {
@@ -71,7 +71,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
         calls: Vec::new(),
     };
     let rules = [
-        rule("a-permit", Demand::Permit),
+        rule("a-permit", RuleEffect::Permit),
         rule("b-desk", Approvals { require: vec![ask(2, "desk")] }),
         fee_cap("c-fee", LTC, 10),
         fee_cap("d-gas", ETH, 10),
@@ -106,9 +106,9 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
 }
 
 /// A ceiling under which half of `max` stays.
-pub(in crate::policy) fn ceiling(asset: Asset, max: u128) -> Demand {
+pub(in crate::policy) fn ceiling(asset: Asset, max: u128) -> RuleEffect {
     let [max, keep, low] = [max, max.div_ceil(2), 0].map(Amount::new);
-    Demand::WalletCeiling(WalletCeiling { asset, max, keep, low, colder: WalletId(id(40)) })
+    RuleEffect::WalletCeiling(WalletCeiling { asset, max, keep, low, colder: WalletId(id(40)) })
 }
 
 /// Adds a token with 6 decimals on the Ethereum network.
@@ -219,8 +219,8 @@ impl TestTransfer {
         time: Timestamp,
         amount: u128,
         value: Option<u128>,
-    ) -> Requested {
-        Requested {
+    ) -> CountedRequest {
+        CountedRequest {
             transfer: TransferId(id(n)),
             time,
             wallet: self.intent.wallet,
@@ -251,7 +251,7 @@ impl TestTransfer {
     }
 
     pub(in crate::policy) fn ask(&self, policy: &Policy) -> PolicyDecision {
-        policy.evaluate(&Case {
+        policy.evaluate(&PolicyInput {
             intent: &self.intent,
             maker: self.maker,
             client: ClientId(id(5)),
@@ -260,7 +260,7 @@ impl TestTransfer {
             at: self.at,
             priced: self.priced.as_ref(),
             refills: self.refills,
-            facts: Facts {
+            facts: PolicyContext {
                 groups: &self.groups,
                 destinations_since: &self.since,
                 usage: &self.usage,

@@ -37,7 +37,7 @@ fn max() -> impl Strategy<Value = VelocityLimit> {
     ]
 }
 
-fn demand() -> impl Strategy<Value = Demand> {
+fn demand() -> impl Strategy<Value = RuleEffect> {
     let assets = || prop_oneof![Just(LTC), Just(ETH)];
     let per = prop_oneof![Just(LimitPer::Wallet), Just(LimitPer::Destination), Just(LimitPer::All)];
     let measure = prop_oneof![
@@ -48,25 +48,25 @@ fn demand() -> impl Strategy<Value = Demand> {
     let days = subsequence(Day::ALL.to_vec(), 1..=7).prop_map(BTreeSet::from_iter);
     let minutes = (0..4_u16, 0..4_u16).prop_filter("no empty window", |(from, to)| from != to);
     prop_oneof![
-        2 => Just(Demand::Permit),
-        1 => Just(Demand::Forbid),
-        1 => (0..3_u64).prop_map(|days| Demand::Allowlist(Allowlist { cooling_off_s: days * DAY })),
-        3 => (measure, steps()).prop_map(|(measure, steps)| Demand::Tiers(Tiers { measure, steps })),
+        2 => Just(RuleEffect::Permit),
+        1 => Just(RuleEffect::Forbid),
+        1 => (0..3_u64).prop_map(|days| RuleEffect::Allowlist(Allowlist { cooling_off_s: days * DAY })),
+        3 => (measure, steps()).prop_map(|(measure, steps)| RuleEffect::Tiers(Tiers { measure, steps })),
         3 => requirement().prop_filter("asks somebody", |require| !require.is_empty())
-            .prop_map(|require| Demand::Approvals(Approvals { require })),
-        3 => (1..72_u64, per, max()).prop_map(|(hours, per, max)| Demand::Velocity(Velocity {
+            .prop_map(|require| RuleEffect::Approvals(Approvals { require })),
+        3 => (1..72_u64, per, max()).prop_map(|(hours, per, max)| RuleEffect::Velocity(Velocity {
             window_s: hours * 3_600, per, max,
         })),
-        1 => (days, minutes).prop_map(|(days, (from, to))| Demand::Hours(Hours {
+        1 => (days, minutes).prop_map(|(days, (from, to))| RuleEffect::Hours(Hours {
             days, from_minute: from * 360, to_minute: to * 360,
         })),
-        1 => (1..5_u64).prop_map(|seconds| Demand::Delay(Delay { seconds })),
-        2 => (assets(), 5..15_u128).prop_map(|(asset, max)| Demand::FeeCap(FeeCap {
+        1 => (1..5_u64).prop_map(|seconds| RuleEffect::Delay(Delay { seconds })),
+        2 => (assets(), 5..15_u128).prop_map(|(asset, max)| RuleEffect::FeeCap(FeeCap {
             asset, max: Amount::new(max),
         })),
         1 => (assets(), 1..200_u128).prop_map(|(asset, max)| ceiling(asset, max)),
         1 => (1..48_u64).prop_map(|hours| cleared(hours * 3_600)),
-        1 => Just(Demand::MakerNotChecker),
+        1 => Just(RuleEffect::MakerNotChecker),
         // With these, new kinds are tested too.
         1 => select(examples()),
     ]
@@ -101,12 +101,12 @@ fn scope() -> impl Strategy<Value = Scope> {
 }
 
 /// The scope and the demand of a rule, without what permits and ceilings can't have in their scope.
-pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, Demand)> {
+pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
     (scope(), demand()).prop_map(|(mut scope, demand)| {
-        if matches!(demand.kind(), Kind::Permit | Kind::WalletCeiling | Kind::BookVelocity) {
+        if matches!(demand.kind(), EffectKind::Permit | EffectKind::WalletCeiling | EffectKind::BookVelocity) {
             scope.over = None;
         }
-        if matches!(demand.kind(), Kind::WalletCeiling | Kind::BookVelocity) {
+        if matches!(demand.kind(), EffectKind::WalletCeiling | EffectKind::BookVelocity) {
             scope.destinations.clear();
         }
         (scope, demand)

@@ -2,7 +2,7 @@
 //! force at once. If in doubt, it counts as looser.
 
 use super::{
-    Demand, Destination, Kind, Policy, PolicyRule, RuleKind, Upkeep,
+    RuleEffect, Destination, EffectKind, Policy, PolicyRule, RuleKind, Upkeep,
     rules::{asks_more, is_quorum},
 };
 use crate::{Amount, Asset, Network, Refusal, ErrorCode, Token};
@@ -109,7 +109,7 @@ impl Policy {
     /// Compares what is accepted from the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_clearance =
-            |rule: &PolicyRule| rule.demand.kind() == Kind::Cleared && rule.observers().is_none();
+            |rule: &PolicyRule| rule.demand.kind() == EffectKind::Cleared && rule.observers().is_none();
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_clearance) => {
                 return looser("the compliance server could clear what people clear now");
@@ -188,11 +188,11 @@ impl Policy {
         // Transfers were refused if nobody was asked about them, or if nothing limited their fee. The first rule that
         // does this could let them pass.
         let is_like = |old: &PolicyRule| match (&old.demand, &new.demand) {
-            (Demand::FeeCap(old), Demand::FeeCap(new)) => old.asset == new.asset,
+            (RuleEffect::FeeCap(old), RuleEffect::FeeCap(new)) => old.asset == new.asset,
             (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
         };
         let mut old_rules = self.rules.iter().filter(|old| old.scope.covers(&new.scope));
-        matches!(new.demand, Demand::Forbid | Demand::MakerNotChecker | Demand::OwnWallets)
+        matches!(new.demand, RuleEffect::Forbid | RuleEffect::MakerNotChecker | RuleEffect::OwnWallets)
             || new.demand.tightens(None)
             || old_rules.any(is_like)
     }
@@ -208,7 +208,7 @@ fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
 
 /// Whether the rule never refuses, so that nothing more passes without it.
 fn never_refuses(rule: &PolicyRule) -> bool {
-    let passes_all = matches!(rule.demand, Demand::Permit | Demand::MakerNotChecker);
+    let passes_all = matches!(rule.demand, RuleEffect::Permit | RuleEffect::MakerNotChecker);
     // A rule about transfers above a value refuses if the value is unknown.
     passes_all && rule.scope.over.is_none()
 }

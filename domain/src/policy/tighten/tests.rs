@@ -30,7 +30,7 @@ fn old() -> Policy {
 
 type Change = fn(&mut Policy);
 
-fn put(policy: &mut Policy, id: &str, new: impl Into<Demand>) {
+fn put(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label(id)).expect("a rule");
     rule.demand = new.into();
 }
@@ -48,7 +48,7 @@ fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
 fn first_step(policy: &mut Policy, change: impl FnOnce(&mut Vec<Step>)) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label("j-tiers"));
     match rule.map(|rule| &mut rule.demand) {
-        Some(Demand::Tiers(Tiers { steps, .. })) => change(steps),
+        Some(RuleEffect::Tiers(Tiers { steps, .. })) => change(steps),
         other => panic!("{other:?}"),
     }
 }
@@ -69,7 +69,7 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.confirmations.extend([(LTC.network(), 7)]),
         |p| p.settled_after.extend([(LTC.network(), 101)]),
         |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(4))]),
-        |p| p.rules.push(rule("z-no", Demand::Forbid)),
+        |p| p.rules.push(rule("z-no", RuleEffect::Forbid)),
         |p| p.rules.push(rule("z-more", Approvals { require: vec![ask(1, "board")] })),
         |p| p.rules.push(fee_cap("z-fee", LTC, 5)),
         |p| p.rules.retain(|rule| rule.id != label("a-permit")),
@@ -111,7 +111,7 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(6))]),
         |p| p.cancellation_fees.extend([(LTC.network(), Amount::new(1))]),
         |p| p.confirmations.clear(),
-        |p| p.rules.push(rule("z-permit", Demand::Permit)),
+        |p| p.rules.push(rule("z-permit", RuleEffect::Permit)),
         |p| p.rules.push(fee_cap("z-fee", Network::BITCOIN.native_asset(), 5)),
         |p| p.rules.retain(|rule| rule.id != label("i-day")),
         |p| p.rules[0].scope.assets = BTreeSet::from([LTC]),
@@ -172,7 +172,7 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
     assert!(removed(&anybody).is_err());
     for name in ["exchange", "allowlisted"] {
         let scope = Scope { destinations: [label(name)].into(), ..Scope::default() };
-        let named = policy([scoped("z-no", scope, Demand::Forbid)]);
+        let named = policy([scoped("z-no", scope, RuleEffect::Forbid)]);
         assert!(removed(&named).is_err(), "our own wallets can be paid without the allowlist");
     }
 }
@@ -196,9 +196,9 @@ fn the_min_sweep_of_a_token_changes_by_a_quorum() {
 fn a_rule_above_a_value_cannot_be_removed() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
     let scope = Scope { over, ..Scope::default() };
-    let above = policy([scoped("z-above", scope, Demand::MakerNotChecker)]);
+    let above = policy([scoped("z-above", scope, RuleEffect::MakerNotChecker)]);
     assert!(policy([]).tightens(&above).is_err());
-    let plain = policy([rule("z-plain", Demand::MakerNotChecker)]);
+    let plain = policy([rule("z-plain", RuleEffect::MakerNotChecker)]);
     assert_eq!(policy([]).tightens(&plain), Ok(()));
 }
 
@@ -247,32 +247,32 @@ fn changed() -> impl Strategy<Value = (Policy, Policy)> {
 
 /// Makes many demands a little stricter.
 #[expect(clippy::wildcard_enum_match_arm, reason = "new kinds needn't be here")]
-fn shrink(demand: &mut Demand) {
+fn shrink(demand: &mut RuleEffect) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
     match demand {
-        Demand::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => less(units),
-        Demand::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
+        RuleEffect::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => less(units),
+        RuleEffect::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);
         }
-        Demand::FeeCap(FeeCap { max, .. }) | Demand::WalletCeiling(WalletCeiling { max, .. }) => {
+        RuleEffect::FeeCap(FeeCap { max, .. }) | RuleEffect::WalletCeiling(WalletCeiling { max, .. }) => {
             less(max);
         }
-        Demand::Approvals(Approvals { require }) => {
+        RuleEffect::Approvals(Approvals { require }) => {
             for requirement in require {
                 requirement.approvals += 1;
             }
         }
-        Demand::Tiers(Tiers { steps, .. }) => {
+        RuleEffect::Tiers(Tiers { steps, .. }) => {
             for requirement in steps.iter_mut().flat_map(|step| &mut step.require) {
                 requirement.approvals += 1;
             }
         }
-        Demand::Delay(Delay { seconds }) => *seconds += 1,
-        Demand::Velocity(Velocity { max: VelocityLimit::Count { transfers }, .. }) => {
+        RuleEffect::Delay(Delay { seconds }) => *seconds += 1,
+        RuleEffect::Velocity(Velocity { max: VelocityLimit::Count { transfers }, .. }) => {
             *transfers = transfers.saturating_sub(1);
         }
-        Demand::Allowlist(Allowlist { cooling_off_s }) => *cooling_off_s += 1,
-        Demand::Cleared(Cleared { max_age_s, .. }) => *max_age_s /= 2,
+        RuleEffect::Allowlist(Allowlist { cooling_off_s }) => *cooling_off_s += 1,
+        RuleEffect::Cleared(Cleared { max_age_s, .. }) => *max_age_s /= 2,
         _ => {}
     }
 }
@@ -330,7 +330,7 @@ proptest! {
 
 #[test]
 fn one_officer_can_demand_more_observers_but_not_fewer() {
-    let demanding = |demand: Demand| policy([rule("x-observed", demand)]);
+    let demanding = |demand: RuleEffect| policy([rule("x-observed", demand)]);
     let two_observers = demanding(observers(2));
     assert_eq!(two_observers.tightens(&policy([])), Ok(()));
     assert_eq!(demanding(observers(3)).tightens(&two_observers), Ok(()));
@@ -365,8 +365,8 @@ fn a_removed_destination_leaves_the_permits_that_selected_it() {
         ..Scope::default()
     };
     let mut old = policy([
-        scoped("y-both", only(&["exchange", "bank"]), Demand::Permit),
-        scoped("z-one", only(&["bank"]), Demand::Permit),
+        scoped("y-both", only(&["exchange", "bank"]), RuleEffect::Permit),
+        scoped("z-one", only(&["bank"]), RuleEffect::Permit),
     ]);
     old.prices = None;
     let mut new = old.clone();
@@ -374,8 +374,8 @@ fn a_removed_destination_leaves_the_permits_that_selected_it() {
     assert!(new.check().is_err());
     new.rules = new.without_unlisted_labels(&new.rules);
     assert_eq!((new.check(), new.tightens(&old)), (Ok(()), Ok(())));
-    assert_eq!(new.rules.last(), Some(&scoped("y-both", only(&["exchange"]), Demand::Permit)));
+    assert_eq!(new.rules.last(), Some(&scoped("y-both", only(&["exchange"]), RuleEffect::Permit)));
     // An empty set selects every destination.
-    new.rules.push(scoped("z-one", only(&[]), Demand::Permit));
+    new.rules.push(scoped("z-one", only(&[]), RuleEffect::Permit));
     assert!(new.tightens(&old).is_err());
 }

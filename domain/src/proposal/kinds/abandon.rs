@@ -39,12 +39,12 @@ pub struct ForeignTransaction {
     pub next_nonce: Option<u64>,
 }
 
-impl Question for Abandon {
+impl ProposalAction for Abandon {
     fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
         quorums_under_way(state, self.transfer, governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         if let Some(batch) = state.transfer(id).batch() {
             return batch::refuse_member(batch);
@@ -76,7 +76,7 @@ impl Question for Abandon {
 
 /// Closes a transfer, because a quorum has seen that others spent what it needs. None of its
 /// transactions can confirm any more, so its funds are free again.
-fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decided {
+fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     foreign.check(transfer)?;

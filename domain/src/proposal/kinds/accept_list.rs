@@ -15,8 +15,8 @@ pub struct AcceptList {
     pub sha256: Digest,
 }
 
-impl Question for AcceptList {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for AcceptList {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { list, sha256 } = self.clone();
         let accept = Command::Accept(Accepted { list, sha256, proposal: approved.id });
         ask(Stream::Lists, &state.lists, accept)

@@ -3,8 +3,8 @@
 use super::prelude::*;
 use crate::counterparties::{Admitted, Counterparty};
 
-impl Question for Counterparty {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for Counterparty {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let admit = Admitted { counterparty: self.clone(), proposal: approved.id };
         ask(Stream::Counterparties, &state.counterparties, admit)
     }

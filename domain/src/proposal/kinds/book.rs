@@ -3,7 +3,7 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, Date, PersonId, Sums, Timestamp,
+    AccountId, Amount, Date, PersonId, AssetAmounts, Timestamp,
     account::{Cause, ActiveAccount, Command},
     cancellation,
     decision::{clients, own_node},
@@ -33,8 +33,8 @@ fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
 }
 
 /// Adds up one side of a booking by asset.
-fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<Sums, Refusal> {
-    let mut sums = Sums::new();
+fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
+    let mut sums = AssetAmounts::new();
     for (&account, &amount) in side {
         let claim = state.active_account(account).map_err(about(account))?;
         let sum = sums.entry(claim.asset).or_default();
@@ -59,7 +59,7 @@ impl Booking {
     }
 
     /// How much of each asset it moves.
-    pub(crate) fn moved(&self, state: &State) -> Sums {
+    pub(crate) fn moved(&self, state: &State) -> AssetAmounts {
         sums(state, &self.from).unwrap_or_default()
     }
 
@@ -115,7 +115,7 @@ fn take(
     amount: Amount,
     cause: Cause,
     now: Timestamp,
-) -> Decided {
+) -> DecisionResult {
     let claim = state.active_account(account)?;
     check_part(claim, amount)?;
     state.freezes.check_client(claim.client)?;
@@ -128,7 +128,7 @@ fn take(
 
 /// Credits an account's part. Its client must be active, so that no funds are parked with one that compliance has not
 /// admitted.
-fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
+fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
     let claim = state.active_account(account)?;
     check_part(claim, amount)?;
     clients::check_active(state, claim.client)?;
@@ -197,12 +197,12 @@ pub(crate) fn booking_quorums(state: &State) -> Result<Quorums, Refusal> {
     Ok(Quorums::resolve(&charter.policy.bookings, &charter.groups()))
 }
 
-impl Question for Booking {
+impl ProposalAction for Booking {
     fn quorums(&self, state: &State, _: Quorums) -> Result<Quorums, Refusal> {
         booking_quorums(state)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // An officer may have ended all bookings since this one was proposed.
         booking_quorums(state)?;
         self.check_sides(state)?;
@@ -222,10 +222,10 @@ impl Question for Booking {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
         let leg = |title: &'static str, account: AccountId, amount: Amount| {
             let claim = state.active_account(account).ok();
-            let client = claim.map(|claim| names.id(Labelled::Client(claim.client)));
+            let client = claim.map(|claim| names.id(LabelTarget::Client(claim.client)));
             Message::default()
                 .field(title, claim.map(|claim| with_asset(amount, claim.asset)))
-                .field("  Account:", names.id(Labelled::Account(account)))
+                .field("  Account:", names.id(LabelTarget::Account(account)))
                 .field("  Of client:", client)
         };
         let sides = phrase!("from {} accounts to {}", self.from.len(), self.to.len());

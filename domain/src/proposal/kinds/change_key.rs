@@ -7,10 +7,10 @@ use crate::{
     transfer,
 };
 
-impl Question for KeyChange {
+impl ProposalAction for KeyChange {
     /// Begins the change. If one of its signers was quarantined since it was proposed, this still succeeds, and the
     /// first round fails.
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         state.ask_key(self.key, Command::Change(ChangeCommand::Approve))
     }
 
@@ -18,7 +18,7 @@ impl Question for KeyChange {
         true
     }
 
-    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> Decided {
+    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
         state.ask_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }))
     }
 
@@ -42,7 +42,7 @@ impl Question for KeyChange {
 /// Lists who stays, who goes and who joins.
 fn list_holders(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
     let KeyChange { key: _, dropped, joining, helpers } = change;
-    let signer = |id: &SignerId| phrase!("signer {}", names.id(Labelled::Signer(*id)));
+    let signer = |id: &SignerId| phrase!("signer {}", names.id(LabelTarget::Signer(*id)));
     let staying = active.holders.values().filter(|holder| !dropped.contains(holder));
     let message = Message::default()
         .fields("Stays:", staying.map(signer))

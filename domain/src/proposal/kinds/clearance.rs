@@ -3,7 +3,7 @@
 use super::{prelude::*, transfer::payment_under_way, withhold::deposit_facts};
 use crate::{
     Digest,
-    clearance::{About, Check},
+    clearance::{ScreeningSubject, ScreeningCheck},
     decision::clearance,
 };
 
@@ -11,13 +11,13 @@ use crate::{
 #[serde(deny_unknown_fields)]
 pub struct ProposedClearance {
     /// A transfer or a deposit.
-    pub about: About,
-    pub check: Check,
+    pub about: ScreeningSubject,
+    pub check: ScreeningCheck,
     /// Commitment to the evidence, which the officers have read on the compliance pages.
     pub record: Digest,
 }
 
-impl Question for ProposedClearance {
+impl ProposalAction for ProposedClearance {
     fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
         clearance::quorums(state, &self.about, governance)
     }
@@ -26,7 +26,7 @@ impl Question for ProposedClearance {
         clearance::check_proposed(state, &self.about, &self.check)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         clearance::approve(state, approved.id, self)
     }
 
@@ -37,9 +37,9 @@ impl Question for ProposedClearance {
             .field("Check:", check)
             .field("Record:", record);
         match about {
-            About::Transfer(id) => message.and(payment_under_way(state, names, *id)),
-            About::Deposit(id) => message.and(deposit_facts(state, names, *id)),
-            About::Address { .. } => message.field("About:", about),
+            ScreeningSubject::Transfer(id) => message.and(payment_under_way(state, names, *id)),
+            ScreeningSubject::Deposit(id) => message.and(deposit_facts(state, names, *id)),
+            ScreeningSubject::Address { .. } => message.field("About:", about),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     DepositId, Digest, TransferId,
-    clearance::About,
+    clearance::ScreeningSubject,
     decision::{clearance, fact_content, observers},
     observation::{ChainFact, ObservedBy},
     transfer::{Confirmed, ReturnPurpose, Transfer},
@@ -22,14 +22,14 @@ pub struct ConfirmOnChain {
     pub content: Digest,
 }
 
-impl Question for ConfirmOnChain {
+impl ProposalAction for ConfirmOnChain {
     /// The maker of a payment has no say about whether it can be made again.
     fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
         let ChainFact::Unpaid { transfer, .. } = self.fact else { return Ok(governance) };
-        clearance::quorums(state, &About::Transfer(transfer), governance)
+        clearance::quorums(state, &ScreeningSubject::Transfer(transfer), governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         observers::check_open_to_officers(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";

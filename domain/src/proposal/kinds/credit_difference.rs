@@ -4,7 +4,7 @@ use super::prelude::*;
 use crate::{
     Amount, DifferenceId,
     decision::{credited_account, deposits, observers},
-    deposit::{DepositSeen, Origin},
+    deposit::{DepositSeen, DepositOrigin},
     observation::ChainFact,
     reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
 };
@@ -17,8 +17,8 @@ pub struct CreditDifference {
     pub amount: Amount,
 }
 
-impl Question for CreditDifference {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for CreditDifference {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { difference, amount } = *self;
         let unknown_owner = || {
             let reason = "it can't be credited, because no single address says whose it is";
@@ -45,7 +45,7 @@ impl Question for CreditDifference {
             account,
             asset,
             amount,
-            origin: Origin::Difference,
+            origin: DepositOrigin::Difference,
             place: format!("difference {difference}"),
             block: block.clone(),
             senders: None,
@@ -85,12 +85,12 @@ fn difference_facts(
     let client = state.active_account(owner).ok()?.client;
     let message = Message::default()
         .field("CREDIT", quantity(state, amount, asset))
-        .field("To account:", names.id(Labelled::Account(account)))
-        .field("Of client:", names.id(Labelled::Client(client)))
+        .field("To account:", names.id(LabelTarget::Account(account)))
+        .field("Of client:", names.id(LabelTarget::Client(client)))
         .field("Because:", "it reached the client's address, and no transaction to it shows that")
         .field("Address:", address)
         .field("On:", holding.network)
-        .field("In wallet:", names.id(Labelled::Wallet(*wallet)))
+        .field("In wallet:", names.id(LabelTarget::Wallet(*wallet)))
         .field(
             "Chain has:",
             phrase!("{} after block {}", quantity(state, *chain, asset), block.height),

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::{
-    key::{CeremonyPlan, Command, Cosigner, Custody},
+    key::{CeremonyPlan, Command, Cosigner, KeyScheme},
     transfer,
 };
 
@@ -15,8 +15,8 @@ pub struct KeyCeremony {
     pub cosigners: Vec<Cosigner>,
 }
 
-impl Question for KeyCeremony {
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for KeyCeremony {
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         state.ask_key(self.plan.key, Command::Approve)
     }
 
@@ -24,20 +24,20 @@ impl Question for KeyCeremony {
         true
     }
 
-    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> Decided {
+    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
         state.ask_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> Message {
-        match self.plan.protocol.custody() {
-            Custody::Cosigners => multisig(names, &self.plan, &self.cosigners),
-            Custody::Shares | Custody::Whole => ceremony(names, &self.plan),
+        match self.plan.protocol.scheme() {
+            KeyScheme::Cosigners => multisig(names, &self.plan, &self.cosigners),
+            KeyScheme::Shares | KeyScheme::Whole => ceremony(names, &self.plan),
         }
     }
 }
 
 fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
-    let holders = plan.participants.iter().map(|signer| names.id(Labelled::Signer(*signer)));
+    let holders = plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
     Message::default()
         .field("MAKE A KEY", plan.key)
         .field("Protocol:", plan.protocol.name())
@@ -49,7 +49,7 @@ fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
 fn multisig(names: Names<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> Message {
     let total = plan.participants.len().saturating_add(cosigners.len());
     let signers = plan.participants.iter().map(|signer| {
-        let label = names.label(Labelled::Signer(*signer));
+        let label = names.label(LabelTarget::Signer(*signer));
         phrase!("signer {}, with a key that it makes{}", signer, label)
     });
     let external = cosigners.iter().map(|Cosigner { name, key }| phrase!("{}, with {}", name, key));

@@ -38,7 +38,7 @@ pub use release_key::ReleaseKey;
 pub use release_signer::ReleaseSigner;
 pub use rename::Rename;
 pub use set_client_status::SetClientStatus;
-pub use transfer::{ProposedTransfer, Unusual};
+pub use transfer::{ProposedTransfer, TransferAnomaly};
 pub use unfreeze::Unfreeze;
 pub use withhold::Withhold;
 
@@ -46,7 +46,7 @@ use crate::{
     PersonId, ProposalId, Refusal, State, Timestamp,
     charter::{CharterInForce, PeopleChange, Role, SignerChange},
     counterparties::Counterparty,
-    decision::{Decided, Events},
+    decision::{DecisionResult, Events},
     key::KeyChange,
     policy::{Policy, Quorums},
     statement::{Message, Names},
@@ -57,11 +57,11 @@ use serde::{Deserialize, Serialize};
 
 /// What most kinds need.
 mod prelude {
-    pub(super) use super::{ApprovedProposal, Question};
+    pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
         Refusal, ErrorCode, State, Stream,
-        decision::{Decided, Events, ask},
-        labels::Labelled,
+        decision::{DecisionResult, Events, ask},
+        labels::LabelTarget,
         policy::Quorums,
         statement::{Message, Names, Phrase, phrase, quantity},
     };
@@ -103,7 +103,7 @@ macro_rules! proposal_kinds {
                 self.question().quorums(state, charter.quorums(requirements))
             }
 
-            pub(crate) fn question(&self) -> &dyn Question {
+            pub(crate) fn question(&self) -> &dyn ProposalAction {
                 match self { $(Self::$variant(question) => question,)* }
             }
         }
@@ -166,7 +166,7 @@ pub(crate) struct ApprovedProposal<'a> {
 }
 
 /// What all kinds of proposals have in common.
-pub(crate) trait Question {
+pub(crate) trait ProposalAction {
     /// Returns who decides. `governance` are the quorums that the charter names for this kind.
     fn quorums(&self, _state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
         Ok(governance)
@@ -183,7 +183,7 @@ pub(crate) trait Question {
     }
 
     /// Returns what follows at once from a reached quorum.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided;
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
 
     /// Whether more must happen after [`Self::carry_out`]. The proposal stays approved until then.
     fn stays_approved(&self) -> bool {
@@ -192,7 +192,7 @@ pub(crate) trait Question {
 
     /// Ends the transfer, the new key or the key change that a closed proposal was about. `end` is the command to a
     /// transfer.
-    fn call_off(&self, _state: &State, _end: Command, _reason: &str) -> Decided {
+    fn call_off(&self, _state: &State, _end: Command, _reason: &str) -> DecisionResult {
         Ok(Events::default())
     }
 

@@ -3,14 +3,14 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, PersonId,
-    charter::{CharterInForce, Command, Machine, PeopleChange, PeopleChanged},
+    charter::{CharterInForce, Command, ServiceAccount, PeopleChange, PeopleChanged},
     policy::Label,
     statement::charter::{describe_key, describe_person, governance, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Question for PeopleChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for PeopleChange {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
             let reason = format!(
@@ -158,8 +158,8 @@ fn present_rights(charter: &CharterInForce, person: PersonId) -> Message {
     charter.people.get(&person).map_or_else(unknown, describe_person)
 }
 
-fn describe_machine(machine: &Machine) -> Message {
-    let Machine { id, key, roles, scopes, networks, expires_at } = machine;
+fn describe_machine(machine: &ServiceAccount) -> Message {
+    let ServiceAccount { id, key, roles, scopes, networks, expires_at } = machine;
     Message::default()
         .line(phrase!("machine {}", id))
         .line(phrase!("  signs with ed25519 {}", key))

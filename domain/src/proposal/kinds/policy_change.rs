@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{charter::CharterInForce, policy::Policy, statement::policy};
 
-impl Question for Policy {
+impl ProposalAction for Policy {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         state.charter.in_force()?.check_next_policy(self)
     }
@@ -13,7 +13,7 @@ impl Question for Policy {
     }
 
     /// [`crate::Command::EnactPolicy`] puts it in force after its delay.
-    fn carry_out(&self, _: &State, _: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         Ok(Events::default())
     }
 

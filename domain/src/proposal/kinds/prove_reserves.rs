@@ -7,8 +7,8 @@ use crate::decision::reserves;
 #[serde(deny_unknown_fields)]
 pub struct ProveReserves {}
 
-impl Question for ProveReserves {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for ProveReserves {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         reserves::open(state, Some(approved.id))
     }
 

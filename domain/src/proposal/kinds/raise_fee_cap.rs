@@ -26,7 +26,7 @@ impl RaiseFeeCap {
     }
 }
 
-impl Question for RaiseFeeCap {
+impl ProposalAction for RaiseFeeCap {
     fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
         quorums_under_way(state, self.transfer, governance)
     }
@@ -40,7 +40,7 @@ impl Question for RaiseFeeCap {
     }
 
     /// Account and wallet reserve more, unless the fee comes out of the amount.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         let intent = &state.request(id)?.intent;
         let sums = Intent { fee_cap: self.fee_cap, ..intent.clone() }.set_aside()?;

@@ -9,15 +9,15 @@ pub struct ReleaseKey {
     pub key: KeyId,
 }
 
-impl Question for ReleaseKey {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for ReleaseKey {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let release = key::Command::Release { proposal: approved.id };
         state.ask_key(self.key, release)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
-        let wallet = wallet.map(|wallet| phrase!("wallet {}", names.id(Labelled::Wallet(wallet))));
+        let wallet = wallet.map(|wallet| phrase!("wallet {}", names.id(LabelTarget::Wallet(wallet))));
         Message::default()
             .field("RELEASE A KEY", "that is quarantined: signers use it again")
             .field("Key:", self.key)

@@ -12,8 +12,8 @@ pub struct ReleaseSigner {
     pub signer: SignerId,
 }
 
-impl Question for ReleaseSigner {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for ReleaseSigner {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let release = Command::Release(Released { proposal: approved.id });
         state.ask_signer(self.signer, release)
     }
@@ -26,7 +26,7 @@ impl Question for ReleaseSigner {
         });
         Message::default()
             .line("TRUST A SIGNER that is quarantined: others work with it again")
-            .field("Signer:", names.id(Labelled::Signer(signer)))
+            .field("Signer:", names.id(LabelTarget::Signer(signer)))
             .fields(
                 "Set by:",
                 quarantine.map(|quarantine| phrase!("officer {}", quarantine.person)),

@@ -6,22 +6,22 @@ use crate::{decision::labels, labels::LabelChanged, policy::Label};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rename {
-    pub labelled: Labelled,
+    pub labelled: LabelTarget,
     pub label: Label,
 }
 
-impl Question for Rename {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for Rename {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { labelled, label } = self.clone();
         labels::record(state, LabelChanged { labelled, label, proposal: Some(approved.id) })
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> Message {
         let title = match self.labelled {
-            Labelled::Wallet(_) => "Wallet:",
-            Labelled::Signer(_) => "Signer:",
-            Labelled::Client(_) => "Client:",
-            Labelled::Account(_) => "Account:",
+            LabelTarget::Wallet(_) => "Wallet:",
+            LabelTarget::Signer(_) => "Signer:",
+            LabelTarget::Client(_) => "Client:",
+            LabelTarget::Account(_) => "Account:",
         };
         let kind = self.labelled.kind();
         Message::default()

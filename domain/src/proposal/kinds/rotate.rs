@@ -6,7 +6,7 @@ use crate::{
     wallet::{self, ActiveWallet, Rotation, RotationApproved},
 };
 
-impl Question for Rotation {
+impl ProposalAction for Rotation {
     /// Earlier sweeps count towards the total, so a second rotation must ask for more than they used up.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         self.carry_out(state, if_approved)?;
@@ -23,7 +23,7 @@ impl Question for Rotation {
         ErrorCode::RotationInvalid.refuse(reason)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         check_wallets(state, self)?;
         let ApprovedProposal { id: proposal, maker, .. } = *approved;
         let rotate = wallet::Command::Rotate(RotationApproved { rotation: *self, proposal, maker });
@@ -97,12 +97,12 @@ fn describe_wallet(
     wallet: WalletId,
     title: &'static str,
 ) -> Message {
-    let message = Message::default().field(title, names.id(Labelled::Wallet(wallet)));
+    let message = Message::default().field(title, names.id(LabelTarget::Wallet(wallet)));
     let Ok(holding) = state.active_wallet(wallet) else { return message };
     let message = message.field("  on:", holding.network).field("  key:", holding.key);
     let Ok(active) = state.key(holding.key).existing() else { return message };
     let plan = &active.plan;
-    let holders = active.signers().into_iter().map(|signer| names.id(Labelled::Signer(signer)));
+    let holders = active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
     message
         .field(
             "  protocol:",

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     ClientId, Digest,
-    clients::{Author, ClientStatus, ClientStatusSet, MAX_CLIENTS},
+    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet, MAX_CLIENTS},
     decision::clients,
 };
 use std::collections::BTreeSet;
@@ -17,15 +17,15 @@ pub struct SetClientStatus {
     pub record: Digest,
 }
 
-impl Question for SetClientStatus {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for SetClientStatus {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         if self.clients.is_empty() || self.clients.len() > MAX_CLIENTS {
             return clients::refuse(format!("name 1 to {MAX_CLIENTS} clients"));
         }
         clients::check_class(state, &self.status)?;
         let set = |&client| {
             let status = self.status.clone();
-            let author = Author::Officers { proposal: approved.id };
+            let author = ClientStatusAuthor::Officers { proposal: approved.id };
             let set = ClientStatusSet { client, status, record: Some(self.record), author };
             ask(Stream::Clients, &state.clients, set)
         };
@@ -44,7 +44,7 @@ impl Question for SetClientStatus {
                 .field("CLOSE", phrase!("{} clients, whom nobody can pay out any more", count))
                 .field("Left at:", phrase!("{}, {}", since, retention)),
         };
-        let clients = self.clients.iter().map(|client| names.id(Labelled::Client(*client)));
+        let clients = self.clients.iter().map(|client| names.id(LabelTarget::Client(*client)));
         message.field("Record:", self.record).fields("Client:", clients)
     }
 }

@@ -2,14 +2,14 @@
 
 use super::prelude::*;
 use crate::{
-    charter::{Command, Enrolment, Link, SignerChange, SignersChanged},
+    charter::{Command, Enrolment, SignerConnectivity, SignerChange, SignersChanged},
     decision::signers::enrol,
     key::Key,
     statement::charter::{cosignatures, describe_running},
 };
 
-impl Question for SignerChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+impl ProposalAction for SignerChange {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
         let events = state.ask_charter(Command::ChangeSigners(changed))?;
         check_use(state, self)?;
@@ -22,7 +22,7 @@ impl Question for SignerChange {
             Self::Enrol(enrolment) => enrolled(enrolment),
             Self::Retire { signer } => Message::default()
                 .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
-                .field("Signer:", names.id(Labelled::Signer(*signer))),
+                .field("Signer:", names.id(LabelTarget::Signer(*signer))),
         };
         if let Ok(charter) = state.charter.in_force()
             && let Ok(next) = charter.after_signers(self)
@@ -68,10 +68,10 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
 fn enrolled(enrolment: &Enrolment) -> Message {
     let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
     let (title, witness_key) = match link {
-        Link::Connected { witness_key } => {
+        SignerConnectivity::Connected { witness_key } => {
             ("ENROL A SIGNER that may hold keys, and cosigns the log", Some(witness_key))
         }
-        Link::Offline => {
+        SignerConnectivity::Offline => {
             ("ENROL AN OFFLINE SIGNER that may hold keys, and that custodians visit", None)
         }
     };

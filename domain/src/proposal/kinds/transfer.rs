@@ -17,13 +17,13 @@ pub struct ProposedTransfer {
     pub delay_s: u64,
     /// The rules that it has passed.
     pub rules: Vec<Label>,
-    pub unusual: Vec<Unusual>,
+    pub unusual: Vec<TransferAnomaly>,
 }
 
 /// What approvers should notice about a transfer, by what the log knew when it was requested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Unusual {
+pub enum TransferAnomaly {
     /// Nothing was ever paid to this destination.
     FirstPayment,
     /// It is more than was ever paid to this destination.
@@ -37,12 +37,12 @@ pub enum Unusual {
     NewDestination { since: Timestamp },
 }
 
-impl Question for ProposedTransfer {
+impl ProposalAction for ProposedTransfer {
     fn delay_s(&self, _: &CharterInForce) -> u64 {
         self.delay_s
     }
 
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         state.ask_transfer(self.intent.transfer, Command::Approve)
     }
 
@@ -50,7 +50,7 @@ impl Question for ProposedTransfer {
         true
     }
 
-    fn call_off(&self, state: &State, end: Command, _: &str) -> Decided {
+    fn call_off(&self, state: &State, end: Command, _: &str) -> DecisionResult {
         Ok(state.ask_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 
@@ -88,8 +88,8 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .field("On:", intent.network())
         .field("Fee at most:", quantity(state, intent.fee_cap, intent.network().native_asset()))
         .fields("Fee from:", fee_payer(state, names, intent))
-        .field("From wallet:", names.id(Labelled::Wallet(intent.wallet)))
-        .field("For account:", names.id(Labelled::Account(intent.account)))
+        .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
+        .field("For account:", names.id(LabelTarget::Account(intent.account)))
         .fields("Of client:", labelled_client(state, names, intent))
         .and(order.map(|(reference, day)| order_lines(reference, day)).unwrap_or_default())
         .field("Transfer:", intent.transfer)
@@ -129,13 +129,13 @@ fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase>
 }
 
 pub(super) fn fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
-    let client = state.active_account(account).ok().map(|claim| names.id(Labelled::Client(claim.client)));
+    let client = state.active_account(account).ok().map(|claim| names.id(LabelTarget::Client(claim.client)));
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
 }
 
 /// Names the client, if it has a label. Its id alone says no more than the account's.
 fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
-    let client = Labelled::Client(state.active_account(intent.account).ok()?.client);
+    let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }
 
@@ -148,7 +148,7 @@ pub(super) fn least_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
     })
 }
 
-impl Unusual {
+impl TransferAnomaly {
     fn describe(&self, state: &State, intent: &Intent) -> Phrase {
         match self {
             Self::FirstPayment => phrase!("nothing was ever paid to this destination"),
@@ -190,7 +190,7 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
         .and(call_lines(state, intent))
         .field("On:", intent.network())
         .fields("Fee from:", fee_payer(state, names, intent))
-        .field("From wallet:", names.id(Labelled::Wallet(intent.wallet)))
+        .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("Transfer:", id)
 }
 

@@ -20,7 +20,7 @@ impl Unfreeze {
     pub const MAX_FREEZES: usize = 1_000;
 }
 
-impl Question for Unfreeze {
+impl ProposalAction for Unfreeze {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         let count = self.freezes.len();
         if !(1..=Self::MAX_FREEZES).contains(&count) {
@@ -34,7 +34,7 @@ impl Question for Unfreeze {
     }
 
     /// Skips freezes that another proposal has lifted meanwhile, so that they don't block the rest.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let lift = |freeze: &FreezeId| {
             let lift = freeze::Command::Lift { freeze: *freeze, proposal: approved.id };
             ask(Stream::Freezes, &state.freezes, lift)
@@ -59,8 +59,8 @@ fn describe(state: &State, names: Names<'_>, id: FreezeId) -> Message {
         return message.field("Status:", "already lifted");
     };
     let scope = match frozen.scope {
-        FreezeScope::Wallet(id) => phrase!("wallet {}", names.id(Labelled::Wallet(id))),
-        FreezeScope::Client(id) => phrase!("client {}", names.id(Labelled::Client(id))),
+        FreezeScope::Wallet(id) => phrase!("wallet {}", names.id(LabelTarget::Wallet(id))),
+        FreezeScope::Client(id) => phrase!("client {}", names.id(LabelTarget::Client(id))),
         FreezeScope::Destination { .. } | FreezeScope::Everything => phrase!("{}", frozen.scope),
     };
     message

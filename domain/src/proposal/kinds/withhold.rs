@@ -5,7 +5,7 @@ use super::prelude::*;
 use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
     account::{self, Restricted},
-    clearance::About,
+    clearance::ScreeningSubject,
     decision::{check_deposit_observed, clearance, deposits},
     deposit::{self, Deposit, WithheldOutcome},
 };
@@ -21,9 +21,9 @@ pub struct Withhold {
     pub record: Digest,
 }
 
-impl Question for Withhold {
+impl ProposalAction for Withhold {
     fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        clearance::quorums(state, &About::Deposit(self.deposit), governance)
+        clearance::quorums(state, &ScreeningSubject::Deposit(self.deposit), governance)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
@@ -41,7 +41,7 @@ impl Question for Withhold {
     }
 
     /// If the deposit was withheld before, only its destination changes.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
         clearance::check_same_quorums(state, id, approved.quorums)?;
         self.check(state, approved)?;
@@ -99,7 +99,7 @@ fn decide_in_turn(
     state: &State,
     id: AccountId,
     commands: impl Iterator<Item = account::Command>,
-) -> Decided {
+) -> DecisionResult {
     let mut account = state.accounts.get(&id).cloned().unwrap_or_default();
     let mut events = Events::default();
     for command in commands {
@@ -121,6 +121,6 @@ pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> M
         .field("At address:", &seen.address)
         .field("On:", state.network_of(seen.wallet).unwrap_or(seen.asset.network()))
         .field("In:", &seen.place)
-        .field("To account:", names.id(Labelled::Account(seen.account)))
+        .field("To account:", names.id(LabelTarget::Account(seen.account)))
         .field("Deposit:", id)
 }

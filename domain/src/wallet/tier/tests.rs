@@ -2,9 +2,9 @@
 
 use super::*;
 
-fn holders(needed: usize, connected: usize, blind: usize, offline: usize) -> Holders {
+fn holders(needed: usize, connected: usize, blind: usize, offline: usize) -> ParticipantCounts {
     let all = connected + blind + offline;
-    Holders { needed, all, connected, blind, also_hot: connected }
+    ParticipantCounts { needed, all, connected, blind, also_hot: connected }
 }
 
 #[test]
@@ -18,8 +18,8 @@ fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
         (holders(2, 0, 2, 1), Tier::Hot),
         (holders(1, 0, 0, 1), Tier::Cold),
         (holders(1, 1, 0, 0), Tier::Hot),
-        (Holders { also_hot: 1, ..holders(2, 3, 0, 0) }, Tier::Warm),
-        (Holders { also_hot: 1, ..holders(2, 2, 2, 0) }, Tier::Hot),
+        (ParticipantCounts { also_hot: 1, ..holders(2, 3, 0, 0) }, Tier::Warm),
+        (ParticipantCounts { also_hot: 1, ..holders(2, 2, 2, 0) }, Tier::Hot),
     ] {
         assert_eq!(holders.coldest(), tier, "{holders:?}");
         for claimed in Tier::ALL {

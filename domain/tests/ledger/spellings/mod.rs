@@ -14,9 +14,9 @@ use std::{any::type_name, fmt::Display, fs};
 use strongroom_domain::{
     AccountId, Actor, ClearanceId, ClientId, DepositId, KeyId, Network, PersonId, ProposalId, ErrorCode,
     SignerId, Stream, TransferId, WalletId,
-    clearance::Check,
-    labels::Labelled,
-    policy::{Demand, Kind, Label, RuleText},
+    clearance::ScreeningCheck,
+    labels::LabelTarget,
+    policy::{RuleEffect, EffectKind, Label, RuleText},
     proposal::Subject,
 };
 use uuid::Uuid;
@@ -60,8 +60,8 @@ fn generated_types() -> Vec<TypeSpellings> {
         TypeSpellings::from_values(&Network::ALL),
         TypeSpellings::from_values(ErrorCode::ALL),
         TypeSpellings::from_serde_error::<Subject>("enum"),
-        TypeSpellings::from_serde_error::<Demand>("enum"),
-        TypeSpellings::from_serde_error::<Kind>("enum"),
+        TypeSpellings::from_serde_error::<RuleEffect>("enum"),
+        TypeSpellings::from_serde_error::<EffectKind>("enum"),
         TypeSpellings::from_serde_error::<RuleText>("struct"),
     ]
 }
@@ -78,17 +78,17 @@ fn string_enums() -> Vec<TypeSpellings> {
             Actor::Signer(SignerId(id)),
         ]),
         TypeSpellings::from_values(&[
-            Check::Service(Label::try_from("example".to_owned()).unwrap()),
-            Check::TravelRule,
-            Check::Ownership,
-            Check::Lists,
-            Check::Observers(1),
+            ScreeningCheck::Service(Label::try_from("example".to_owned()).unwrap()),
+            ScreeningCheck::TravelRule,
+            ScreeningCheck::Ownership,
+            ScreeningCheck::Lists,
+            ScreeningCheck::Observers(1),
         ]),
         TypeSpellings::from_values(&[
-            Labelled::Wallet(WalletId(id)),
-            Labelled::Signer(SignerId(id)),
-            Labelled::Client(ClientId(id)),
-            Labelled::Account(AccountId(id)),
+            LabelTarget::Wallet(WalletId(id)),
+            LabelTarget::Signer(SignerId(id)),
+            LabelTarget::Client(ClientId(id)),
+            LabelTarget::Account(AccountId(id)),
         ]),
         TypeSpellings::from_values(&[
             Stream::Charter,

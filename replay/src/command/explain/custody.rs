@@ -12,7 +12,7 @@ use strongroom_domain::{
     charter::{CharterEvent, SignerChange},
     freeze::{FreezeEvent, FreezeScope},
     key::{ActiveKey, Key, KeyEvent},
-    labels::{LabelEvent, Labelled},
+    labels::{LabelEvent, LabelTarget},
     proposal::{KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject},
     signer::SignerEvent,
     transfer::{MoveRequested, TransferEvent},
@@ -91,8 +91,8 @@ impl Story for CustodyStory {
     fn subject_state(&self, state: &State) -> Option<SubjectState> {
         let (name, labelled) = match self.subject {
             Stream::Key(id) => (state.keys.get(&id)?.name(), None),
-            Stream::Signer(id) => (state.signers.get(&id)?.name(), Some(Labelled::Signer(id))),
-            Stream::Wallet(id) => (wallet_state(state, id)?, Some(Labelled::Wallet(id))),
+            Stream::Signer(id) => (state.signers.get(&id)?.name(), Some(LabelTarget::Signer(id))),
+            Stream::Wallet(id) => (wallet_state(state, id)?, Some(LabelTarget::Wallet(id))),
             _ => return None,
         };
         let label =
@@ -131,11 +131,11 @@ impl CustodyStory {
         stream == self.subject || (!are_signers && self.keys.iter().any(connects))
     }
 
-    fn concerns_label(&self, labelled: Labelled) -> bool {
+    fn concerns_label(&self, labelled: LabelTarget) -> bool {
         match labelled {
-            Labelled::Wallet(id) => self.concerns(Stream::Wallet(id)),
-            Labelled::Signer(id) => self.concerns(Stream::Signer(id)),
-            Labelled::Client(_) | Labelled::Account(_) => false,
+            LabelTarget::Wallet(id) => self.concerns(Stream::Wallet(id)),
+            LabelTarget::Signer(id) => self.concerns(Stream::Signer(id)),
+            LabelTarget::Client(_) | LabelTarget::Account(_) => false,
         }
     }
 

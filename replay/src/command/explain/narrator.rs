@@ -4,12 +4,12 @@
 use strongroom_domain::{
     Amount, Asset, Bytes, Command, PersonId, State,
     account::JournalEntry,
-    approval_key::{ApprovalKey, Evidence},
+    approval_key::{ApprovalKey, VoteEvidence},
     charter::CharterInForce,
     freeze::FreezeEvent,
-    labels::Labelled,
+    labels::LabelTarget,
     policy::{Quorum, Quorums},
-    proposal::{Opened, ProposalEvent, ProposedTransfer, Subject, Unusual},
+    proposal::{Opened, ProposalEvent, ProposedTransfer, Subject, TransferAnomaly},
 };
 use strongroom_replay::ledger_account;
 
@@ -33,7 +33,7 @@ impl Narrator<'_> {
         format!("Person {id} ({roles})")
     }
 
-    pub(super) fn label_and_id(self, labelled: Labelled) -> String {
+    pub(super) fn label_and_id(self, labelled: LabelTarget) -> String {
         match self.state.labels.of(labelled) {
             Some(label) => format!("\"{label}\" ({})", labelled.id()),
             None => labelled.id(),
@@ -101,7 +101,7 @@ impl Narrator<'_> {
         verb: &str,
         approver: PersonId,
         key: &Bytes,
-        evidence: Option<&Evidence>,
+        evidence: Option<&VoteEvidence>,
     ) -> String {
         let signature =
             evidence.map(|evidence| evidence.signature().to_string()).unwrap_or_default();
@@ -129,14 +129,14 @@ impl Narrator<'_> {
             lines.push(format!("The destination is known as {known_as}."));
             lines.push(format!("Rules that were checked: {}.", listed(rules)));
             lines.extend(unusual.iter().map(|circumstance| match circumstance {
-                Unusual::FirstPayment => "Unusual: the first payment to this destination.".into(),
-                Unusual::LargestAmount { so_far } => {
+                TransferAnomaly::FirstPayment => "Unusual: the first payment to this destination.".into(),
+                TransferAnomaly::LargestAmount { so_far } => {
                     format!("Unusual: the largest payment there so far was {so_far} base units.")
                 }
-                Unusual::UnknownAmounts => {
+                TransferAnomaly::UnknownAmounts => {
                     "Unusual: earlier payments there went to an unlisted address.".into()
                 }
-                Unusual::NewDestination { since } => format!(
+                TransferAnomaly::NewDestination { since } => format!(
                     "Unusual: the destination has been on the allowlist only since {since}."
                 ),
             }));

@@ -3,12 +3,12 @@
 use super::narrator::{Narrator, listed, needed, with_details};
 use strongroom_chains::{Context, family};
 use strongroom_domain::{
-    AccountId, Amount, Intent, Stream, Sums, Txid,
+    AccountId, Amount, Intent, Stream, AssetAmounts, Txid,
     account::{AccountEvent, Cause},
     deposit::BlockRef,
-    labels::Labelled,
+    labels::LabelTarget,
     transfer::{
-        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed, Move,
+        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed, InternalTransfer,
         Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
     },
     wallet::WalletEvent,
@@ -49,7 +49,7 @@ impl PaymentNarrator<'_> {
             ),
             TransferEvent::ReturnAuthorised(authorised) => self.return_to_wallet(authorised),
             TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, rule, reason }) => {
-                let signer = self.narrator.label_and_id(Labelled::Signer(*signer));
+                let signer = self.narrator.label_and_id(LabelTarget::Signer(*signer));
                 format!("Signer {signer} refused attempt {attempt}: rule {rule}: {reason:?}")
             }
             TransferEvent::PartiallySigned(partial) => format!(
@@ -96,7 +96,7 @@ impl PaymentNarrator<'_> {
             ),
             TransferEvent::Failed(failed) => {
                 let promises = failed.abstentions.iter().map(|abstention| {
-                    let signer = self.narrator.label_and_id(Labelled::Signer(abstention.signer));
+                    let signer = self.narrator.label_and_id(LabelTarget::Signer(abstention.signer));
                     format!("Signer {signer} promised that it never signed it, and never will.")
                 });
                 with_details(format!("It failed: {:?}", failed.reason), promises)
@@ -117,15 +117,15 @@ impl PaymentNarrator<'_> {
         self.narrator.quantity(amount, self.intent.network().native_asset())
     }
 
-    fn sums(&self, sums: &Sums) -> String {
+    fn sums(&self, sums: &AssetAmounts) -> String {
         listed(sums.iter().map(|(asset, amount)| self.narrator.quantity(*amount, *asset)))
     }
 
     fn intent(&self, maker: &str) -> Vec<String> {
         let intent = self.intent;
         let amount = self.narrator.quantity(intent.amount, intent.asset);
-        let account = self.narrator.label_and_id(Labelled::Account(intent.account));
-        let wallet = self.narrator.label_and_id(Labelled::Wallet(intent.wallet));
+        let account = self.narrator.label_and_id(LabelTarget::Account(intent.account));
+        let wallet = self.narrator.label_and_id(LabelTarget::Wallet(intent.wallet));
         let action =
             if intent.call.is_some() { "call".to_owned() } else { format!("pay {amount} to") };
         let mut lines = vec![
@@ -160,7 +160,7 @@ impl PaymentNarrator<'_> {
     fn request(&self, requested: &Requested) -> String {
         let decision = &requested.decision;
         let mut lines = self.intent(&self.narrator.person(requested.maker));
-        let client = self.narrator.label_and_id(Labelled::Client(requested.client));
+        let client = self.narrator.label_and_id(LabelTarget::Client(requested.client));
         lines.push(format!("The account belongs to client {client}."));
         lines.push(format!("Decision of policy version {}:", decision.policy_version));
         for verdict in &decision.verdicts {
@@ -188,9 +188,9 @@ impl PaymentNarrator<'_> {
         with_details(heading, formed.payouts.iter().map(payout))
     }
 
-    fn internal_move(&self, internal: &Move) -> String {
+    fn internal_move(&self, internal: &InternalTransfer) -> String {
         let mut lines = self.intent("The server");
-        let to = self.narrator.label_and_id(Labelled::Wallet(internal.to));
+        let to = self.narrator.label_and_id(LabelTarget::Wallet(internal.to));
         lines.push(match internal.allows {
             Some(call) => format!("It sets the allowance of a call. For that run: explain {call}."),
             None => {
@@ -223,7 +223,7 @@ impl PaymentNarrator<'_> {
             ));
         }
         for signer in &attempt.signers {
-            let signer = self.narrator.label_and_id(Labelled::Signer(*signer));
+            let signer = self.narrator.label_and_id(LabelTarget::Signer(*signer));
             lines.push(format!("Signer {signer} is asked to sign."));
         }
         lines.join("\n")

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     Txid,
-    clearance::{About, Author, ClearanceEvent, Verdict},
+    clearance::{ScreeningSubject, ScreeningAuthor, ClearanceEvent, ScreeningVerdict},
     clearance_status,
     freeze::FreezeEvent,
     proposal::{Answers, Opened, ProposalEvent, Subject},
@@ -61,7 +61,7 @@ impl Story for TransferStory {
                 (ChapterTitle::Transaction, payment.wallet(stream, event, transaction)?)
             }
             (Stream::Clearance(id), Event::Clearance(event))
-                if id == About::Transfer(self.id).id() =>
+                if id == ScreeningSubject::Transfer(self.id).id() =>
             {
                 (ChapterTitle::Request, describe_clearance(event))
             }
@@ -75,7 +75,7 @@ impl Story for TransferStory {
     }
 
     fn subject_state(&self, state: &State) -> Option<SubjectState> {
-        let clearing = clearance_status(state, &About::Transfer(self.id), state.time).ok();
+        let clearing = clearance_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
         let waiting = clearing.and_then(|clearing| clearing.waiting());
         Some(SubjectState { state: self.state?, label: None, waiting })
     }
@@ -228,15 +228,15 @@ fn describe_clearance(event: &ClearanceEvent) -> String {
     let ClearanceEvent::Answered(answered) = event;
     let check = &answered.check;
     let verdict = match answered.answer {
-        Verdict::Clear => format!("Compliance cleared it: {check}."),
-        Verdict::Refuse => format!("Compliance refused it: {check}."),
-        Verdict::Waiting(on) => format!("The check {check} waited for {}.", on.described()),
+        ScreeningVerdict::Clear => format!("Compliance cleared it: {check}."),
+        ScreeningVerdict::Refuse => format!("Compliance refused it: {check}."),
+        ScreeningVerdict::Waiting(on) => format!("The check {check} waited for {}.", on.described()),
     };
     let author = match &answered.author {
-        Author::Server { until, signed } => {
+        ScreeningAuthor::Server { until, signed } => {
             format!("Signed by machine {}, and counted until {until}.", signed.machine)
         }
-        Author::Officers { proposal } => {
+        ScreeningAuthor::Officers { proposal } => {
             format!("Compliance officers decided this by hand: proposal {proposal}.")
         }
     };

@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
 use strongroom_domain::{
-    ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, policy::Label,
+    ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
 };
 use strongroom_secrets::{Existing, write_durably};
@@ -214,7 +214,7 @@ impl Sign {
         let text = order.text(self.log, person);
         say.text(&text)?;
         let key = config.approval_key()?;
-        let evidence = Evidence::Signature { signature: key.sign(&text)? };
+        let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
         let signature = OrderSignature { person, key, evidence };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, Existing::Keep)?;

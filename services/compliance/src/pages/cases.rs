@@ -11,7 +11,7 @@ use strongroom_console::{
     format::{full_time, person},
     frame::Page,
 };
-use strongroom_domain::{ClientId, clearance::About};
+use strongroom_domain::{ClientId, clearance::ScreeningSubject};
 use uuid::Uuid;
 
 use super::{Officer, not_recorded, reviews::open_payment};
@@ -135,7 +135,7 @@ pub(super) async fn add(
     Ok(Json(json!({})))
 }
 
-fn payment(officer: &Officer, id: &str) -> Result<About, Failure> {
+fn payment(officer: &Officer, id: &str) -> Result<ScreeningSubject, Failure> {
     let about = officer.site.custody.read(|state| open_payment(state, id));
     about.ok_or_else(|| Failure::NotFound { what: "open payment", id: id.to_owned() })
 }

@@ -22,9 +22,9 @@ use strongroom_console::{
 };
 use strongroom_domain::{
     Bytes, Digest, PersonId, ProposalId, State, Timestamp,
-    approval_key::Evidence,
+    approval_key::VoteEvidence,
     can_answer,
-    clearance::{About, Check},
+    clearance::{ScreeningSubject, ScreeningCheck},
     deposit::WithheldOutcome,
     proposal::{Answers, Subject},
     proposal_context,
@@ -86,7 +86,7 @@ struct PaymentFindings {
 }
 
 struct OpenCheck {
-    check: Check,
+    check: ScreeningCheck,
     name: String,
     /// What the check has found. Empty if there is no record.
     evidence: String,
@@ -132,14 +132,14 @@ fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
     officer.site.custody.read(|state| waiting_payment(state, open_payment(state, id)?, officer.now))
 }
 
-fn is_about(answers: &Answers, about: &About) -> bool {
+fn is_about(answers: &Answers, about: &ScreeningSubject) -> bool {
     let subject = &answers.opened.subject;
     matches!(subject, Subject::Clearance(clearance) if clearance.about == *about)
-        || matches!(subject, Subject::Withhold(withhold) if About::Deposit(withhold.deposit) == *about)
+        || matches!(subject, Subject::Withhold(withhold) if ScreeningSubject::Deposit(withhold.deposit) == *about)
 }
 
 /// Finds what this server has proposed about a payment. The statement comes from its own verified copy of the log.
-fn proposed_decision(officer: &Officer, about: &About) -> Option<ProposedDecision> {
+fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
     let machine = officer.site.custody.machine();
     let own_ids = (machine, ProposalId(Uuid::nil()))..=(machine, ProposalId(Uuid::max()));
     let me = officer.person.to_string();
@@ -304,7 +304,7 @@ pub(super) async fn page(
 pub(super) struct DecisionForm {
     what: ChosenOutcome,
     /// The check that the page offered to clear.
-    check: Check,
+    check: ScreeningCheck,
     reason: String,
     #[serde(default)]
     return_to: String,
@@ -394,7 +394,7 @@ pub(super) async fn decide(
 pub(super) struct OfficerAnswer {
     answer: Answer,
     key: Bytes,
-    evidence: Evidence,
+    evidence: VoteEvidence,
 }
 
 pub(super) async fn pass_on_answer(

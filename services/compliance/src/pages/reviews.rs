@@ -18,8 +18,8 @@ use strongroom_console::{
 };
 use strongroom_domain::{
     ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
-    clearance::{About, Check},
-    labels::Labelled,
+    clearance::{ScreeningSubject, ScreeningCheck},
+    labels::LabelTarget,
     subjects::Purpose,
 };
 use uuid::Uuid;
@@ -57,15 +57,15 @@ struct Line {
 /// A payment that waits for officers.
 #[derive(Clone)]
 pub(super) struct WaitingPayment {
-    pub(super) about: About,
+    pub(super) about: ScreeningSubject,
     pub(super) details: Payment,
     /// The checks that officers must decide, with the commitment of the evidence.
-    pub(super) checks: Vec<(Check, Option<Digest>)>,
+    pub(super) checks: Vec<(ScreeningCheck, Option<Digest>)>,
 }
 
 impl WaitingPayment {
     pub(super) const fn is_deposit(&self) -> bool {
-        matches!(self.about, About::Deposit(_))
+        matches!(self.about, ScreeningSubject::Deposit(_))
     }
 
     /// The client's legal name, or else what the log calls them. The caller notes the reading. Blocks.
@@ -74,23 +74,23 @@ impl WaitingPayment {
         let (known_as, _) = people(&site.desk.store, client.into())?;
         let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
         let label =
-            |state: &State| state.labels.of(Labelled::Client(client)).map(ToString::to_string);
+            |state: &State| state.labels.of(LabelTarget::Client(client)).map(ToString::to_string);
         let shown = legal_name.or_else(|| site.custody.read(label));
         Ok(name(&shown.unwrap_or_default(), &client.to_string()))
     }
 }
 
 /// Finds an open transfer or a deposit that isn't credited.
-pub(super) fn open_payment(state: &State, id: &str) -> Option<About> {
+pub(super) fn open_payment(state: &State, id: &str) -> Option<ScreeningSubject> {
     let transfer = id.parse().ok().filter(|id| state.open_transfers.contains(id));
     let deposit = id.parse().ok().filter(|id| state.checked_deposits.contains(id));
-    transfer.map(About::Transfer).or(deposit.map(About::Deposit))
+    transfer.map(ScreeningSubject::Transfer).or(deposit.map(ScreeningSubject::Deposit))
 }
 
 /// `None` if the payment doesn't wait for officers.
 pub(super) fn waiting_payment(
     state: &State,
-    about: About,
+    about: ScreeningSubject,
     now: Timestamp,
 ) -> Option<WaitingPayment> {
     let checks = for_officers(state, &about, now);
@@ -101,11 +101,11 @@ pub(super) fn waiting_payment(
 }
 
 /// A check in the words of officers.
-pub(super) fn check_name(check: &Check) -> String {
+pub(super) fn check_name(check: &ScreeningCheck) -> String {
     match check {
-        Check::Lists => "Sanctions lists".to_owned(),
-        Check::Service(service) => format!("Screening: {service}"),
-        Check::TravelRule | Check::Ownership | Check::Observers(_) => words(&check.to_string()),
+        ScreeningCheck::Lists => "Sanctions lists".to_owned(),
+        ScreeningCheck::Service(service) => format!("Screening: {service}"),
+        ScreeningCheck::TravelRule | ScreeningCheck::Ownership | ScreeningCheck::Observers(_) => words(&check.to_string()),
     }
 }
 
@@ -119,9 +119,9 @@ pub(super) struct After {
 
 /// Returns what one page shows. If there are more payments, also the last one that was looked at.
 fn collect_page<T>(
-    payments: impl Iterator<Item = About>,
-    select: impl Fn(About) -> Option<T>,
-) -> (Vec<T>, Option<About>) {
+    payments: impl Iterator<Item = ScreeningSubject>,
+    select: impl Fn(ScreeningSubject) -> Option<T>,
+) -> (Vec<T>, Option<ScreeningSubject>) {
     let mut payments = payments.peekable();
     let mut shown = Vec::new();
     let mut last = None;
@@ -135,11 +135,11 @@ fn collect_page<T>(
     (shown, last.filter(|_| payments.peek().is_some()))
 }
 
-fn link(last: &About) -> Option<String> {
+fn link(last: &ScreeningSubject) -> Option<String> {
     match last {
-        About::Transfer(id) => Some(format!("{START}?after_transfer={id}")),
-        About::Deposit(id) => Some(format!("{START}?after_deposit={id}")),
-        About::Address { .. } => None,
+        ScreeningSubject::Transfer(id) => Some(format!("{START}?after_transfer={id}")),
+        ScreeningSubject::Deposit(id) => Some(format!("{START}?after_deposit={id}")),
+        ScreeningSubject::Address { .. } => None,
     }
 }
 
@@ -149,7 +149,7 @@ pub(super) async fn page(
 ) -> Result<Page, Problem> {
     let now = officer.now;
     let reader = officer.person;
-    let after = after_transfer.map(About::Transfer).or(after_deposit.map(About::Deposit));
+    let after = after_transfer.map(ScreeningSubject::Transfer).or(after_deposit.map(ScreeningSubject::Deposit));
     let (payments, last) = officer.site.custody.read(|state| {
         let payments = open_payments(state, after.as_ref());
         collect_page(payments, |about| waiting_payment(state, about, now))
@@ -263,7 +263,7 @@ mod tests {
         let mut state = State::default();
         state.open_transfers.extend((1..5_000).map(|id| TransferId(Uuid::from_u128(id))));
         state.checked_deposits.extend((1..5_000).map(|id| DepositId(Uuid::from_u128(id))));
-        let waits = |about: &About| {
+        let waits = |about: &ScreeningSubject| {
             let id = topic_of(about).as_u128();
             id < 120 || id.is_multiple_of(90)
         };

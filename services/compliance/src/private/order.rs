@@ -5,7 +5,7 @@ use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp, approval_key::Evidence,
+    Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp, approval_key::VoteEvidence,
     charter::Role, policy::Quorums, subjects::Purpose,
 };
 
@@ -33,7 +33,7 @@ pub struct OrderSignature {
     /// Their public approval key.
     pub key: Bytes,
     /// The signature of [`Order::text`].
-    pub evidence: Evidence,
+    pub evidence: VoteEvidence,
 }
 
 impl Order {

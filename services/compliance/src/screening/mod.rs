@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
     Address, ClearanceStatus, ClientId, Date, Digest, Network, State, SubjectId,
     charter::Role,
-    clearance::{About, Check, Party, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
     clearance_status,
     policy::{Label, ScreeningOutcome},
     subjects::Purpose,
@@ -47,7 +47,7 @@ pub struct Question {
 
 impl Question {
     /// A service can answer from memory if it knows the id. So each question has its own, and another one tomorrow.
-    fn new(about: &About, query: ScreeningQuery, today: Date) -> Self {
+    fn new(about: &ScreeningSubject, query: ScreeningQuery, today: Date) -> Self {
         let query_hash = Digest::of(format!("{query:?}").as_bytes()).to_string();
         let query_id = query_hash.get(..16).unwrap_or_default();
         Self { id: format!("{}-{today}-{query_id}", about.id()), about: query }
@@ -94,7 +94,7 @@ struct ScreenedPayment {
 }
 
 impl ScreenedPayment {
-    fn of(state: &State, about: &About) -> Option<Self> {
+    fn of(state: &State, about: &ScreeningSubject) -> Option<Self> {
         let payment = Payment::of(state, about)?;
         let network = payment.network;
         let addresses = payment.outside_addresses.into_iter();
@@ -109,12 +109,12 @@ impl ScreenedPayment {
 
 impl Screening {
     /// The next service that must answer.
-    fn next_service(&self, about: &About) -> Option<Label> {
+    fn next_service(&self, about: &ScreeningSubject) -> Option<Label> {
         let now = self.custody.now();
         let clearing = self.custody.read(|state| clearance_status(state, about, now));
         let Ok(ClearanceStatus::Waits(waits)) = clearing else { return None };
         waits.into_iter().find_map(|wait| {
-            let (Check::Service(name), Party::Service) = wait else { return None };
+            let (ScreeningCheck::Service(name), Party::Service) = wait else { return None };
             Some(name)
         })
     }
@@ -130,7 +130,7 @@ impl Screening {
         &self,
         name: &Label,
         service: &dyn ScreeningService,
-        about: &About,
+        about: &ScreeningSubject,
         queries: Vec<ScreeningQuery>,
     ) -> Result<(ScreeningOutcome, Vec<Finding>), StepError> {
         let mut worst = ScreeningOutcome::Clear;
@@ -153,28 +153,28 @@ impl Screening {
 impl Job for Screening {
     const NAME: &'static str = "screening";
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
-    type Item = About;
+    type Item = ScreeningSubject;
     type Memory = ();
 
-    fn items(&self) -> Vec<About> {
+    fn items(&self) -> Vec<ScreeningSubject> {
         self.custody.read(|state| {
             let open = |id| state.transfers.get(id).is_some_and(is_open);
             let transfers = state.open_transfers.iter().filter(|id| open(*id));
-            let deposits = state.checked_deposits.iter().copied().map(About::Deposit);
-            transfers.copied().map(About::Transfer).chain(deposits).collect()
+            let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
+            transfers.copied().map(ScreeningSubject::Transfer).chain(deposits).collect()
         })
     }
 
-    fn woken_by(&self, wakeup: Wakeup) -> Vec<About> {
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<ScreeningSubject> {
         self.custody.read(|state| changed_by(state, wakeup)).into_iter().collect()
     }
 
-    fn dependency(&self, about: &About) -> String {
+    fn dependency(&self, about: &ScreeningSubject) -> String {
         self.next_service(about)
             .map_or_else(|| "log".to_owned(), |name| format!("the service {name}"))
     }
 
-    async fn step(&self, about: &About, (): &mut ()) -> Result<Next, StepError> {
+    async fn step(&self, about: &ScreeningSubject, (): &mut ()) -> Result<Next, StepError> {
         let Some(name) = self.next_service(about) else { return Ok(Next::Done) };
         let Some(service) = self.service(&name) else {
             let wait = Wait::new(format!("no service here is called {name}"));
@@ -213,13 +213,13 @@ impl Job for Screening {
             return Ok(Next::Continue);
         }
         let answer = match outcome {
-            ScreeningOutcome::Clear => Verdict::Clear,
-            ScreeningOutcome::People => Verdict::Waiting(Party::People),
-            ScreeningOutcome::Refuse => Verdict::Refuse,
+            ScreeningOutcome::Clear => ScreeningVerdict::Clear,
+            ScreeningOutcome::People => ScreeningVerdict::Waiting(Party::People),
+            ScreeningOutcome::Refuse => ScreeningVerdict::Refuse,
         };
         let until = now.plus_seconds(ANSWER_VALIDITY_S);
         self.custody
-            .answer(about.clone(), Check::Service(name), answer, Some(record), until)
+            .answer(about.clone(), ScreeningCheck::Service(name), answer, Some(record), until)
             .await?;
         Ok(Next::Continue)
     }
@@ -227,7 +227,7 @@ impl Job for Screening {
 
 #[cfg(test)]
 mod tests {
-    use super::{About, BTreeSet, Date, Person, Question, ScreeningQuery};
+    use super::{ScreeningSubject, BTreeSet, Date, Person, Question, ScreeningQuery};
     use strongroom_domain::{Timestamp, TransferId};
     use uuid::Uuid;
 
@@ -238,7 +238,7 @@ mod tests {
         let id = |name: &str, day| {
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             let query = ScreeningQuery::Name { person, cleared_entries: BTreeSet::new() };
-            Question::new(&About::Transfer(TransferId(Uuid::nil())), query, day).id
+            Question::new(&ScreeningSubject::Transfer(TransferId(Uuid::nil())), query, day).id
         };
         assert_eq!(id("Smith", today), id("Smith", today));
         assert_ne!(id("Smith", today), id("Jones", today));

@@ -6,7 +6,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use sha2::Sha256;
 use std::path::Path;
 use strongroom_domain::{
-    Address, ClientId, Date, Digest, Network, PersonId, SubjectId, clearance::About,
+    Address, ClientId, Date, Digest, Network, PersonId, SubjectId, clearance::ScreeningSubject,
 };
 use strongroom_secrets::{DurableFileError, Existing, Secret, read_secret, write_durably};
 use uuid::Uuid;
@@ -130,7 +130,7 @@ impl Ids {
     }
 
     /// Chooses one of `one_in` payments at random. Nobody else can foresee which.
-    pub(crate) fn is_sampled(&self, one_in: u32, about: &About) -> bool {
+    pub(crate) fn is_sampled(&self, one_in: u32, about: &ScreeningSubject) -> bool {
         let number = self.of(&["sample", &about.to_string()]).0.as_u128();
         // The version is in the middle, so the last bits are random.
         number.checked_rem(u128::from(one_in)) == Some(0)

@@ -13,7 +13,7 @@ use super::{
 use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
     DepositId, Digest, Timestamp,
-    clearance::{About, Check, Party, Proof, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, AddressOwnershipProof, ScreeningVerdict},
     deposit::Deposit,
     subjects::Purpose,
 };
@@ -45,7 +45,7 @@ impl TravelRuleService {
             else {
                 return None;
             };
-            Payment::of(state, &About::Deposit(id)).zip(state.tokens().decimals(seen.asset))
+            Payment::of(state, &ScreeningSubject::Deposit(id)).zip(state.tokens().decimals(seen.asset))
         })
     }
 
@@ -58,7 +58,7 @@ impl TravelRuleService {
         if next == Next::Continue {
             return Ok(next);
         }
-        let about = About::Deposit(id);
+        let about = ScreeningSubject::Deposit(id);
         let checks = self.open_checks(&about);
         if checks.is_empty() {
             return Ok(Next::Done);
@@ -75,10 +75,10 @@ impl TravelRuleService {
                         // The inquiry was matched with another deposit meanwhile.
                         return Ok(Next::Continue);
                     }
-                    (Verdict::Clear, Some(inquiry))
+                    (ScreeningVerdict::Clear, Some(inquiry))
                 }
-                (Origin::Own, _) => (Verdict::Clear, None),
-                (Origin::Mismatch(inquiry), _) => (Verdict::Waiting(Party::People), Some(inquiry)),
+                (Origin::Own, _) => (ScreeningVerdict::Clear, None),
+                (Origin::Mismatch(inquiry), _) => (ScreeningVerdict::Waiting(Party::People), Some(inquiry)),
                 (Origin::Unknown, _) => (self.without_origin(&about, &check), None),
             };
             next = self.answer(about.clone(), check, verdict, record).await?;
@@ -90,15 +90,15 @@ impl TravelRuleService {
     }
 
     /// The verdict if nobody has said who sends the deposit: the client must, and after some days people decide.
-    fn without_origin(&self, about: &About, check: &Check) -> Verdict {
+    fn without_origin(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> ScreeningVerdict {
         let newest = self.newest(about, check);
-        let people = Verdict::Waiting(Party::People);
+        let people = ScreeningVerdict::Waiting(Party::People);
         if newest.is_some_and(|newest| newest.answer == people) {
             return people;
         }
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
         let is_late = self.unanswered(asked_at, None).is_some();
-        if is_late { people } else { Verdict::Waiting(Party::Client) }
+        if is_late { people } else { ScreeningVerdict::Waiting(Party::Client) }
     }
 
     /// Files an inquiry under this deposit, with all messages about it. Returns `false` if it was about another
@@ -153,7 +153,7 @@ impl TravelRuleService {
         for sender in senders {
             let client = payment.client;
             let network = payment.network;
-            let about = About::Address { network, address: sender.clone(), client };
+            let about = ScreeningSubject::Address { network, address: sender.clone(), client };
             let now = self.now();
             if self.valid_proof(&about).is_some() {
                 continue;
@@ -165,7 +165,7 @@ impl TravelRuleService {
                 && is_test_payment(&messages, payment, now)
                 && !has_proven(&messages, id)
             {
-                let proof = Message::Proven(Proof::Payment { at: now, deposit: id });
+                let proof = Message::Proven(AddressOwnershipProof::Payment { at: now, deposit: id });
                 self.note(client, mailbox, proof).await?;
                 return Ok((false, Next::Continue));
             }
@@ -192,7 +192,7 @@ fn is_test_payment(messages: &[StoredMessage], payment: &Payment, now: Timestamp
 /// Whether this deposit has proven something already.
 fn has_proven(messages: &[StoredMessage], id: DepositId) -> bool {
     messages.iter().any(|(_, _, message)| {
-        matches!(message, Message::Proven(Proof::Payment { deposit, .. }) if *deposit == id)
+        matches!(message, Message::Proven(AddressOwnershipProof::Payment { deposit, .. }) if *deposit == id)
     })
 }
 

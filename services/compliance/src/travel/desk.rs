@@ -17,7 +17,7 @@ use serde_json::Value;
 use strongroom_chains::{least_payment, messages};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
-    clearance::{About, Proof},
+    clearance::{ScreeningSubject, AddressOwnershipProof},
     policy::Label,
     statement,
 };
@@ -162,7 +162,7 @@ impl Desk {
             ));
         }
         let signature = signature.to_owned();
-        self.add_about_payee(paid, &Message::Proven(Proof::Message { at, nonce, signature }))
+        self.add_about_payee(paid, &Message::Proven(AddressOwnershipProof::Message { at, nonce, signature }))
     }
 
     /// Returns what a client must pay from the address within an hour, to an address of theirs here.
@@ -326,7 +326,7 @@ fn without_punctuation(asset: &Value) -> String {
 /// Returns a transfer that compliance can still stop, and its asset's decimals.
 pub(super) fn open_transfer(state: &State, id: TransferId) -> Option<(Payment, u8)> {
     state.transfers.get(&id).filter(|transfer| is_open(transfer))?;
-    let payment = Payment::of(state, &About::Transfer(id))?;
+    let payment = Payment::of(state, &ScreeningSubject::Transfer(id))?;
     let decimals = state.tokens().decimals(payment.asset)?;
     Some((payment, decimals))
 }

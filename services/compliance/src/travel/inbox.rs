@@ -11,7 +11,7 @@ use super::{
 use crate::{names::rules, people};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Address, ClientId, Digest, Network, SubjectId, charter::Role, clearance::About,
+    Address, ClientId, Digest, Network, SubjectId, charter::Role, clearance::ScreeningSubject,
     subjects::Purpose,
 };
 use strongroom_sanctions::Name;
@@ -82,7 +82,7 @@ impl TravelRuleService {
         let Some(client) = client.await? else { return Ok((answer, None)) };
         let request = request.to_owned();
         let about = about.to_owned();
-        let transfer = about.parse().ok().map(|id| Task::About(About::Transfer(id)));
+        let transfer = about.parse().ok().map(|id| Task::About(ScreeningSubject::Transfer(id)));
         let _inquiry_guard = if is_inquiry { Some(self.inquiry_lock.lock().await) } else { None };
         if is_inquiry {
             let task = Task::Inquiries(mailbox);

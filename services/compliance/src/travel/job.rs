@@ -4,14 +4,14 @@
 use super::{TASKS, TravelRuleService};
 use crate::payment::changed_by;
 use std::{fmt, str::FromStr, time::Duration};
-use strongroom_domain::{Stream, SubjectId, TransferId, clearance::About};
+use strongroom_domain::{Stream, SubjectId, TransferId, clearance::ScreeningSubject};
 use strongroom_worker::{Job, Next, StepError, Wakeup};
 
 /// An item of the job.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Task {
     /// A transfer or deposit that compliance checks.
-    About(About),
+    About(ScreeningSubject),
     /// Other institutions ask about payments to an address of ours. Their inquiries are in this mailbox.
     Inquiries(SubjectId),
     /// Another institution must learn what becomes of this transfer.
@@ -49,8 +49,8 @@ impl Job for TravelRuleService {
     fn items(&self) -> Vec<Task> {
         let remembered = self.desk.tray(TASKS).scan().into_iter();
         let waiting = self.custody.read(|state| {
-            let transfers = state.open_transfers.iter().copied().map(About::Transfer);
-            let deposits = state.checked_deposits.iter().copied().map(About::Deposit);
+            let transfers = state.open_transfers.iter().copied().map(ScreeningSubject::Transfer);
+            let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
             transfers.chain(deposits).map(Task::About).collect::<Vec<_>>()
         });
         remembered.chain(waiting).collect()
@@ -60,7 +60,7 @@ impl Job for TravelRuleService {
         let about = self.custody.read(|state| changed_by(state, wakeup));
         match wakeup {
             Wakeup::Entry(Stream::Transfer(id)) => {
-                vec![Task::About(About::Transfer(id)), Task::Tell(id)]
+                vec![Task::About(ScreeningSubject::Transfer(id)), Task::Tell(id)]
             }
             // Another institution was admitted.
             Wakeup::Entry(Stream::Counterparties) => self.items(),
@@ -71,15 +71,15 @@ impl Job for TravelRuleService {
     }
 
     fn dependency(&self, task: &Task) -> String {
-        let is_local = matches!(task, Task::About(About::Deposit(_) | About::Address { .. }));
+        let is_local = matches!(task, Task::About(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. }));
         if is_local { "log" } else { "other institutions" }.to_owned()
     }
 
     async fn step(&self, task: &Task, (): &mut ()) -> Result<Next, StepError> {
         match task {
-            Task::About(About::Transfer(id)) => self.transfer(*id).await,
-            Task::About(About::Deposit(id)) => self.deposit(*id).await,
-            Task::About(About::Address { .. }) => Ok(Next::Done),
+            Task::About(ScreeningSubject::Transfer(id)) => self.transfer(*id).await,
+            Task::About(ScreeningSubject::Deposit(id)) => self.deposit(*id).await,
+            Task::About(ScreeningSubject::Address { .. }) => Ok(Next::Done),
             Task::Inquiries(mailbox) => self.inquiries(*mailbox).await,
             Task::Tell(id) => self.tell(*id).await,
         }

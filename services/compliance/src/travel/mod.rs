@@ -37,7 +37,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
     SubjectId, Timestamp, Txid,
-    clearance::{About, Check, NewestAnswer, Party, Proof, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, NewestAnswer, Party, AddressOwnershipProof, ScreeningVerdict},
     clearance_status,
     counterparties::Counterparty,
     newest_answer,
@@ -91,7 +91,7 @@ pub enum Message {
         asset: Asset,
         amount: Amount,
     },
-    Proven(Proof),
+    Proven(AddressOwnershipProof),
 }
 
 impl Message {
@@ -178,18 +178,18 @@ impl TravelRuleService {
     }
 
     /// Returns the checks of the travel rule that a payment waits for.
-    fn open_checks(&self, about: &About) -> Vec<Check> {
+    fn open_checks(&self, about: &ScreeningSubject) -> Vec<ScreeningCheck> {
         let status = self.custody.read(|state| clearance_status(state, about, self.now()));
         let Ok(ClearanceStatus::Waits(waits)) = status else { return Vec::new() };
-        [Check::TravelRule, Check::Ownership]
+        [ScreeningCheck::TravelRule, ScreeningCheck::Ownership]
             .into_iter()
             .filter(|check| waits.contains_key(check))
             .collect()
     }
 
     /// Returns the client's proof that an address is their own. A proof of any age counts until it expires.
-    fn valid_proof(&self, own_address: &About) -> Option<NewestAnswer> {
-        self.newest(own_address, &Check::Ownership)
+    fn valid_proof(&self, own_address: &ScreeningSubject) -> Option<NewestAnswer> {
+        self.newest(own_address, &ScreeningCheck::Ownership)
             .filter(|proof| proof.clears(u64::MAX, self.now()))
     }
 
@@ -236,20 +236,20 @@ impl TravelRuleService {
         Ok(self.desk.run(move |desk| desk.add_message(client, mailbox, &message)).await?)
     }
 
-    fn newest(&self, about: &About, check: &Check) -> Option<NewestAnswer> {
+    fn newest(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<NewestAnswer> {
         self.custody.read(|state| newest_answer(state, about, check).copied())
     }
 
     /// Answers a check, unless the log has this answer already.
     async fn answer(
         &self,
-        about: About,
-        check: Check,
-        answer: Verdict,
+        about: ScreeningSubject,
+        check: ScreeningCheck,
+        answer: ScreeningVerdict,
         record: Option<Digest>,
     ) -> Result<Next, StepError> {
         let answer = self.custody.apply_reviews(&about, &check, answer)?;
-        if let (Verdict::Waiting(party), Some(newest)) = (answer, self.newest(&about, &check))
+        if let (ScreeningVerdict::Waiting(party), Some(newest)) = (answer, self.newest(&about, &check))
             && newest.answer == answer
         {
             let reason = format!("{about}: {check} waits for {}", party.described());
@@ -261,7 +261,7 @@ impl TravelRuleService {
     }
 
     /// The policy's verdict if nobody has answered since `asked_at`. `None` until its number of working days is over.
-    fn unanswered(&self, asked_at: Option<Timestamp>, country: Option<&str>) -> Option<Verdict> {
+    fn unanswered(&self, asked_at: Option<Timestamp>, country: Option<&str>) -> Option<ScreeningVerdict> {
         let now = self.now();
         self.custody.read(|state| {
             let rules = rules(state)?;
@@ -270,9 +270,9 @@ impl TravelRuleService {
             let is_late = now >= ivms101::working_days_after(asked_at?, days);
             let is_refused = rules.unanswered == ScreeningOutcome::Refuse;
             is_late.then_some(if is_refused {
-                Verdict::Refuse
+                ScreeningVerdict::Refuse
             } else {
-                Verdict::Waiting(Party::People)
+                ScreeningVerdict::Waiting(Party::People)
             })
         })
     }

@@ -17,11 +17,11 @@ use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, TransferId,
     charter::Role,
-    clearance::{About, Answered, Author, Check, Party, Proof, Verdict},
+    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, AddressOwnershipProof, ScreeningVerdict},
     counterparties::Counterparty,
     policy::Label,
     subjects::Purpose,
-    transfer::{Closed, Transfer},
+    transfer::{ClosedTransfer, Transfer},
 };
 use strongroom_worker::{Next, StepError, Wait};
 
@@ -92,7 +92,7 @@ fn is_withheld(state: &State, id: TransferId) -> Option<bool> {
 impl TravelRuleService {
     /// Does the next step for a transfer that compliance checks.
     pub(super) async fn transfer(&self, id: TransferId) -> Result<Next, StepError> {
-        let about = About::Transfer(id);
+        let about = ScreeningSubject::Transfer(id);
         let checks = self.open_checks(&about);
         if checks.is_empty() {
             return Ok(Next::Done);
@@ -108,8 +108,8 @@ impl TravelRuleService {
         for check in checks {
             next = if is_withheld {
                 // It pays back a withheld deposit, and officers have read who confirmed the address.
-                self.answer(about.clone(), check, Verdict::Clear, None).await?
-            } else if check == Check::Ownership {
+                self.answer(about.clone(), check, ScreeningVerdict::Clear, None).await?
+            } else if check == ScreeningCheck::Ownership {
                 self.ownership(&transfer).await?
             } else {
                 self.travel_rule(&transfer).await?
@@ -124,24 +124,24 @@ impl TravelRuleService {
     /// Answers the check whether the address is the client's own, if the client says so.
     async fn ownership(&self, transfer: &CheckedTransfer) -> Result<Next, StepError> {
         let CheckedTransfer { id, payment, messages, .. } = transfer;
-        let about = About::Transfer(*id);
-        let check = Check::Ownership;
+        let about = ScreeningSubject::Transfer(*id);
+        let check = ScreeningCheck::Ownership;
         match payee(messages) {
             Some((record, Payee { holder: Holder::Payee, .. })) => {
-                self.answer(about, check, Verdict::Waiting(Party::People), Some(record)).await
+                self.answer(about, check, ScreeningVerdict::Waiting(Party::People), Some(record)).await
             }
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
-                self.answer(about, check, Verdict::Clear, Some(record)).await
+                self.answer(about, check, ScreeningVerdict::Clear, Some(record)).await
             }
             // A proof counts for every payment to the address, unless something was answered about this one. Then this
             // one needs an answer of its own.
             Some((_, Payee { holder: Holder::Client, .. })) | None => {
                 let network = payment.network;
                 let address = payment.address.clone();
-                let own_address = About::Address { network, address, client: payment.client };
+                let own_address = ScreeningSubject::Address { network, address, client: payment.client };
                 match (self.valid_proof(&own_address), self.newest(&about, &check)) {
                     (Some(proof), Some(_)) => {
-                        self.answer(about, check, Verdict::Clear, proof.record).await
+                        self.answer(about, check, ScreeningVerdict::Clear, proof.record).await
                     }
                     (_, _) => self.record_proof(own_address, messages).await,
                 }
@@ -153,26 +153,26 @@ impl TravelRuleService {
     /// it.
     pub(super) async fn record_proof(
         &self,
-        about: About,
+        about: ScreeningSubject,
         messages: &[StoredMessage],
     ) -> Result<Next, StepError> {
         let days = self.custody.read(|state| rules(state).map_or(0, |rules| rules.proof_days));
         let valid_until =
-            |proof: &Proof| proof.at().plus_seconds(u64::from(days).saturating_mul(86_400));
+            |proof: &AddressOwnershipProof| proof.at().plus_seconds(u64::from(days).saturating_mul(86_400));
         let proof = messages.iter().rev().find_map(|(record, _, message)| {
             if let Message::Proven(proof) = message { Some((*record, proof.clone())) } else { None }
         });
-        let check = Check::Ownership;
+        let check = ScreeningCheck::Ownership;
         let Some((record, proof)) = proof.filter(|(_, proof)| self.now() < valid_until(proof))
         else {
-            return self.answer(about, check, Verdict::Waiting(Party::Client), None).await;
+            return self.answer(about, check, ScreeningVerdict::Waiting(Party::Client), None).await;
         };
         let author =
-            Author::Server { until: valid_until(&proof), signed: self.custody.unsigned()?.1 };
+            ScreeningAuthor::Server { until: valid_until(&proof), signed: self.custody.unsigned()?.1 };
         let answered = Answered {
             about,
             check,
-            answer: Verdict::Clear,
+            answer: ScreeningVerdict::Clear,
             record: Some(record),
             proof: Some(proof),
             author,
@@ -185,35 +185,35 @@ impl TravelRuleService {
     async fn answer_transfer(
         &self,
         id: TransferId,
-        verdict: Verdict,
+        verdict: ScreeningVerdict,
         record: Digest,
     ) -> Result<Next, StepError> {
-        self.answer(About::Transfer(id), Check::TravelRule, verdict, Some(record)).await
+        self.answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, Some(record)).await
     }
 
     async fn travel_rule(&self, transfer: &CheckedTransfer) -> Result<Next, StepError> {
         let id = transfer.id;
         let Some((record, payee)) = payee(&transfer.messages) else {
-            let verdict = Verdict::Waiting(Party::Client);
-            return self.answer(About::Transfer(id), Check::TravelRule, verdict, None).await;
+            let verdict = ScreeningVerdict::Waiting(Party::Client);
+            return self.answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None).await;
         };
         let person = payee.person.clone();
         let names = self.names.clone();
         if payee.holder != Holder::Client
             && !self.desk.run(move |_| names.matches(&person)).await?.is_empty()
         {
-            return self.answer_transfer(id, Verdict::Waiting(Party::People), record).await;
+            return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record).await;
         }
         match &payee.holder {
             // No other institution is involved, so nobody else must know.
             Holder::Client | Holder::Payee => {
-                self.answer_transfer(id, Verdict::Clear, record).await
+                self.answer_transfer(id, ScreeningVerdict::Clear, record).await
             }
             Holder::Institution(address) => {
                 let Some((travel_address, counterparty)) = self.institution_at(address, self.now())
                 else {
                     // Officers must admit the institution first.
-                    return self.answer_transfer(id, Verdict::Waiting(Party::People), record).await;
+                    return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record).await;
                 };
                 let payee =
                     ReachablePayee { person: payee.person, record, travel_address, counterparty };
@@ -252,9 +252,9 @@ impl TravelRuleService {
                 TrpMessage::Approved { address, .. } => {
                     let is_right =
                         parse_address(network, &address).ok().as_ref() == Some(&payment.address);
-                    if is_right { Verdict::Clear } else { Verdict::Refuse }
+                    if is_right { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse }
                 }
-                TrpMessage::Rejected(_) => Verdict::Refuse,
+                TrpMessage::Rejected(_) => ScreeningVerdict::Refuse,
                 TrpMessage::Inquiry(_) | TrpMessage::Paid(_) | TrpMessage::Cancelled(_) => continue,
             };
             return self.answer_transfer(id, verdict, answer).await;
@@ -263,7 +263,7 @@ impl TravelRuleService {
             return self.inquire(transfer, payee).await;
         };
         let late = self.unanswered(Some(asked_at), Some(&counterparty.country.to_string()));
-        let verdict = late.unwrap_or(Verdict::Waiting(Party::Counterparty));
+        let verdict = late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty));
         self.answer_transfer(id, verdict, payee.record).await
     }
 
@@ -360,14 +360,14 @@ impl TravelRuleService {
     ) -> Result<Next, StepError> {
         let id = transfer.id;
         if let Some((answer, approve)) = answer_of_people(&transfer.messages, &id.to_string()) {
-            let verdict = if approve { Verdict::Clear } else { Verdict::Refuse };
+            let verdict = if approve { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse };
             return self.answer_transfer(id, verdict, answer).await;
         }
-        let newest = self.newest(&About::Transfer(id), &Check::TravelRule);
+        let newest = self.newest(&ScreeningSubject::Transfer(id), &ScreeningCheck::TravelRule);
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
         let late = self.unanswered(asked_at, None);
         let next =
-            self.answer_transfer(id, late.unwrap_or(Verdict::Waiting(Party::Counterparty)), record);
+            self.answer_transfer(id, late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty)), record);
         Ok(match next.await? {
             Next::Wait(wait) if late.is_none() => {
                 let action =
@@ -390,7 +390,7 @@ impl TravelRuleService {
         let trp_message = match (transfer.as_ref().and_then(transaction), &transfer) {
             (Some(paid), _) => TrpMessage::Paid(paid.to_string()),
             // The institution was told before, unless this server was down for days.
-            (None, Some(Transfer::Closed(Closed::Confirmed))) => return self.finish(task).await,
+            (None, Some(Transfer::Closed(ClosedTransfer::Confirmed))) => return self.finish(task).await,
             (None, Some(Transfer::Closed(_))) => {
                 TrpMessage::Cancelled("the transfer ended without a payment".to_owned())
             }

@@ -11,12 +11,12 @@ use strongroom_chains_testkit::{
 use strongroom_compliance::{cases::Cases, for_officers, travel::Holder};
 use strongroom_domain::{
     Digest,
-    clearance::{About, Check, Party, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
 };
 use strongroom_domain_testkit::names::{CLIENT, MAKER, clock};
 
 /// A transfer that compliance officers must decide about, because of a suspicion or as one of the sample.
-async fn stopped(is_suspicious: bool) -> (VaspServers, About) {
+async fn stopped(is_suspicious: bool) -> (VaspServers, ScreeningSubject) {
     let vasp =
         VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     if !is_suspicious {
@@ -35,13 +35,13 @@ async fn stopped(is_suspicious: bool) -> (VaspServers, About) {
 async fn nobody_can_tell_a_suspicion_from_the_sample() {
     let (suspicious, transfer) = stopped(true).await;
     let (sampled, _) = stopped(false).await;
-    let waits = Some(Verdict::Waiting(Party::People));
-    assert_eq!(suspicious.answer(&transfer, &Check::TravelRule), waits);
+    let waits = Some(ScreeningVerdict::Waiting(Party::People));
+    assert_eq!(suspicious.answer(&transfer, &ScreeningCheck::TravelRule), waits);
     assert_eq!(suspicious.answers().await, sampled.answers().await);
     // What is found later doesn't clear it. Two officers do.
     suspicious.work().await;
-    assert_eq!(suspicious.answer(&transfer, &Check::TravelRule), waits);
-    for check in [Check::TravelRule, Check::Ownership] {
+    assert_eq!(suspicious.answer(&transfer, &ScreeningCheck::TravelRule), waits);
+    for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
         let record = suspicious
             .custody
             .read(|state| state.clearances[&transfer.id()].newest(&check).unwrap().record.unwrap());
@@ -57,9 +57,9 @@ async fn a_payment_can_still_be_stopped_after_it_was_cleared() {
         VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     let transfer = vasp.pay("Jones, Bob", Holder::Payee).await;
     vasp.work().await;
-    assert_eq!(vasp.answer(&transfer, &Check::TravelRule), Some(Verdict::Clear));
+    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     vasp.custody.review(transfer.clone()).await.unwrap();
-    assert_eq!(vasp.answer(&transfer, &Check::TravelRule), Some(Verdict::Waiting(Party::People)));
+    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Waiting(Party::People)));
 }
 
 /// The proof counts for every payment to the address, but not against a suspicion.
@@ -75,13 +75,13 @@ async fn a_payment_to_a_clients_own_address_can_be_stopped() {
     vasp.desk().prove(own_address, &signature).unwrap();
     vasp.work().await;
     // Officers have answered the other check, so that nothing else can stop it.
-    vasp.clear(transfer.clone(), Check::TravelRule, Digest([6; 32])).await;
+    vasp.clear(transfer.clone(), ScreeningCheck::TravelRule, Digest([6; 32])).await;
     vasp.catch_up().await;
     vasp.custody.review(transfer.clone()).await.unwrap();
-    let waits = Some(Verdict::Waiting(Party::People));
-    assert_eq!(vasp.answer(&transfer, &Check::Ownership), waits);
+    let waits = Some(ScreeningVerdict::Waiting(Party::People));
+    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
     vasp.work().await;
-    assert_eq!(vasp.answer(&transfer, &Check::Ownership), waits);
+    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
 }
 
 /// A copy that was restored from a backup doesn't say what was erased since.
@@ -102,10 +102,10 @@ async fn officers_see_a_deposit_that_a_check_refuses() {
     let from = "0x0000000000000000000000000000000000000011".parse().unwrap();
     let deposit = vasp.receive(&"5".repeat(64), HALF, &from).await;
     vasp.catch_up().await;
-    let check = Check::TravelRule;
+    let check = ScreeningCheck::TravelRule;
     let until = "2100-01-01T00:00:00.000000Z".parse().unwrap();
     vasp.custody
-        .answer(deposit.clone(), check.clone(), Verdict::Refuse, None, until)
+        .answer(deposit.clone(), check.clone(), ScreeningVerdict::Refuse, None, until)
         .await
         .unwrap();
     let open = vasp.custody.read(|state| for_officers(state, &deposit, until));

@@ -33,7 +33,7 @@ use strongroom_credentials::Program;
 use strongroom_domain::{
     AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
     charter::Role,
-    clearance::{About, Check, Party, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
     clients::ClientStatus,
     policy::ClientRules,
     proposal::SetClientStatus,
@@ -195,10 +195,10 @@ impl IntakeServer {
     }
 
     /// Waits for an answer of the travel rule about transfer 1, for less time than the job takes to look by itself.
-    async fn wait_for(&self, verdict: Verdict) {
-        let about = About::Transfer(transfer(1));
+    async fn wait_for(&self, verdict: ScreeningVerdict) {
+        let about = ScreeningSubject::Transfer(transfer(1));
         let answered = async {
-            while self.vasp.answer(&about, &Check::TravelRule) != Some(verdict) {
+            while self.vasp.answer(&about, &ScreeningCheck::TravelRule) != Some(verdict) {
                 sleep(Duration::from_millis(5)).await;
             }
         };
@@ -233,11 +233,11 @@ async fn an_own_address_clears_a_waiting_payout() {
     let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
     ledger.request_withdrawal(intent, 1).unwrap();
     drop(ledger);
-    intake.wait_for(Verdict::Waiting(Party::Client)).await;
+    intake.wait_for(ScreeningVerdict::Waiting(Party::Client)).await;
     let own = intake.own_address().await;
     let first = intake.post(CLIENT, "payees", &own).await;
     assert_eq!(first.0, 200, "{first:?}");
-    intake.wait_for(Verdict::Clear).await;
+    intake.wait_for(ScreeningVerdict::Clear).await;
     assert_eq!(intake.post(CLIENT, "payees", &own).await, first);
 }
 

@@ -24,7 +24,7 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, Bytes, ClientId,
-    clearance::{About, Check, Party, Verdict},
+    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
     counterparties::Counterparty,
     key::ActiveKey,
     subjects::Purpose,
@@ -70,15 +70,15 @@ async fn agree_and_pay(loses_calls: bool) -> [VaspServers; 2] {
     for vasp in [&sender, &payee, &sender] {
         vasp.work().await;
     }
-    for check in [Check::TravelRule, Check::Ownership] {
-        assert_eq!(sender.answer(&transfer, &check), Some(Verdict::Clear), "{check}");
+    for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
+        assert_eq!(sender.answer(&transfer, &check), Some(ScreeningVerdict::Clear), "{check}");
     }
     let transaction = sender.carry_out().await;
     sender.work().await;
     let from = sender.ledger.lock().await.deposit_address(ETH);
     let deposit = payee.receive(&transaction, HALF, &from).await;
     payee.work().await;
-    assert_eq!(payee.answer(&deposit, &Check::TravelRule), Some(Verdict::Clear));
+    assert_eq!(payee.answer(&deposit, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     [sender, payee]
 }
 
@@ -143,11 +143,11 @@ async fn only_the_institution_of_the_payee_can_agree() {
     let right = vasp.ledger.lock().await.destination(ETH);
     another.send(callback, &approve(&right));
     vasp.work().await;
-    let answer = || vasp.answer(&transfer, &Check::TravelRule);
-    assert_eq!(answer(), Some(Verdict::Waiting(Party::Counterparty)));
+    let answer = || vasp.answer(&transfer, &ScreeningCheck::TravelRule);
+    assert_eq!(answer(), Some(ScreeningVerdict::Waiting(Party::Counterparty)));
     peer.send(callback, &approve(&stranger()));
     vasp.work().await;
-    assert_eq!(answer(), Some(Verdict::Refuse));
+    assert_eq!(answer(), Some(ScreeningVerdict::Refuse));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,8 +236,8 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     let to = travel_address(&vasp).await;
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
     vasp.work().await;
-    let answer = |deposit: &About| vasp.answer(deposit, &Check::TravelRule);
-    assert_eq!(answer(&first), Some(Verdict::Waiting(Party::Client)));
+    let answer = |deposit: &ScreeningSubject| vasp.answer(deposit, &ScreeningCheck::TravelRule);
+    assert_eq!(answer(&first), Some(ScreeningVerdict::Waiting(Party::Client)));
 
     let ask = |peer: &mut Peer, number: &str, amount| {
         let say = inquiry(peer, "Smith Alice", amount);
@@ -252,14 +252,14 @@ async fn a_message_counts_once_and_only_for_its_amount() {
         assert!(approved["address"].is_string(), "{approved}");
         approved["callback"].as_str().unwrap().to_owned()
     });
-    assert_eq!(answer(&first), Some(Verdict::Clear));
+    assert_eq!(answer(&first), Some(ScreeningVerdict::Clear));
 
     // The other message is about a payment of another amount.
     let transaction = TRANSACTION.replace('5', "6");
     peer.send(&callbacks[1], &json!({ "txid": transaction }));
     let second = vasp.receive(&transaction, HALF, &stranger()).await;
     vasp.work().await;
-    assert_eq!(answer(&second), Some(Verdict::Waiting(Party::People)));
+    assert_eq!(answer(&second), Some(ScreeningVerdict::Waiting(Party::People)));
     // Nobody agrees to a payment to somebody else, but the VASP's officers decide.
     let say = inquiry(&peer, "Miller", 1.0);
     peer.send(&to, &say);
@@ -284,7 +284,7 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
         let transaction = TRANSACTION.replace('5', number);
         let deposit = vasp.receive(&transaction, ETHER, &stranger()).await;
         vasp.work().await;
-        assert_eq!(vasp.answer(&deposit, &Check::TravelRule), Some(Verdict::Clear));
+        assert_eq!(vasp.answer(&deposit, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
         // The sender doesn't know that it arrived.
         assert_eq!(peer.send_as(&message)["status"], 200);
         vasp.work().await;
@@ -304,7 +304,7 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
     let second = vasp.receive(&TRANSACTION.replace('5', "6"), ETHER, &stranger()).await;
     vasp.work_at_once().await;
-    let is_clear = |deposit| vasp.answer(deposit, &Check::TravelRule) == Some(Verdict::Clear);
+    let is_clear = |deposit| vasp.answer(deposit, &ScreeningCheck::TravelRule) == Some(ScreeningVerdict::Clear);
     assert_ne!(is_clear(&first), is_clear(&second));
 }
 
@@ -388,9 +388,9 @@ async fn a_signature_proves_one_address_of_one_client() {
     let address = vasp.ledger.lock().await.destination(ETH);
     let network = ETH.network;
     let client = CLIENT;
-    let own = About::Address { network, address: address.clone(), client };
+    let own = ScreeningSubject::Address { network, address: address.clone(), client };
     vasp.work().await;
-    assert_eq!(vasp.answer(&own, &Check::Ownership), Some(Verdict::Waiting(Party::Client)));
+    assert_eq!(vasp.answer(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Waiting(Party::Client)));
 
     let own_address = (CLIENT, ETH.network, &address);
     let text = vasp.desk().challenge(own_address).unwrap();
@@ -409,8 +409,8 @@ async fn a_signature_proves_one_address_of_one_client() {
     }
     vasp.desk().prove(own_address, &right).unwrap();
     vasp.work().await;
-    assert_eq!(vasp.answer(&own, &Check::Ownership), Some(Verdict::Clear));
-    assert_eq!(vasp.answer(&transfer, &Check::TravelRule), Some(Verdict::Clear));
+    assert_eq!(vasp.answer(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Clear));
+    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     vasp.carry_out().await;
 }
 
@@ -422,8 +422,8 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     let client = CLIENT;
     let asset = network.native_asset();
     let amount = vasp.desk().test_payment((client, network, &address), asset, 18).unwrap().units();
-    let own = About::Address { network, address: address.clone(), client };
-    let is_proven = || vasp.answer(&own, &Check::Ownership) == Some(Verdict::Clear);
+    let own = ScreeningSubject::Address { network, address: address.clone(), client };
+    let is_proven = || vasp.answer(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
     let payments = [(&stranger(), amount), (&address, amount + 1), (&address, amount)];
     for (number, (from, amount)) in payments.into_iter().enumerate() {
         assert!(!is_proven(), "payment {number}");

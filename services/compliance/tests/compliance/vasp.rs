@@ -39,12 +39,12 @@ use strongroom_compliance::{
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, PersonId,
     charter::{Governance, PeopleChange, Role},
-    clearance::{About, Answered, Check, ClearanceEvent, Verdict},
-    clients::{Author, ClientStatus, ClientStatusSet},
+    clearance::{ScreeningSubject, Answered, ScreeningCheck, ClearanceEvent, ScreeningVerdict},
+    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
     policy::{
-        Cleared, ClientRules, ComplianceRules, Demand, KeepYears, Label, ListRules,
+        Cleared, ClientRules, ComplianceRules, RuleEffect, KeepYears, Label, ListRules,
         ScreeningOutcome, TravelRules,
     },
     proposal::{ProposedClearance, SetClientStatus, Subject},
@@ -114,8 +114,8 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     let rights = PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() };
     ledger.pass_proposal(Subject::People(rights));
     let mut policy = ledger.next_policy();
-    for (id, check) in [("messages", Check::TravelRule), ("proofs", Check::Ownership)] {
-        let demand = Demand::Cleared(Cleared { check, max_age_s: DAY_S });
+    for (id, check) in [("messages", ScreeningCheck::TravelRule), ("proofs", ScreeningCheck::Ownership)] {
+        let demand = RuleEffect::Cleared(Cleared { check, max_age_s: DAY_S });
         policy.rules.push(rule(id, demand));
     }
     policy.compliance = Some(ComplianceRules {
@@ -188,7 +188,7 @@ async fn admit_client(State(ledger): State<SharedLedger>, Json(body): Json<Value
         client: serde_json::from_value(body["client"].clone()).unwrap(),
         status: serde_json::from_value(body["status"].clone()).unwrap(),
         record: None,
-        author: Author::Server(serde_json::from_value(body["signed"].clone()).unwrap()),
+        author: ClientStatusAuthor::Server(serde_json::from_value(body["signed"].clone()).unwrap()),
     };
     let mut ledger = ledger.lock().await;
     keep_time(&mut ledger);
@@ -406,7 +406,7 @@ impl VaspServers {
     }
 
     /// Two compliance officers clear what waits for them.
-    pub(crate) async fn clear(&self, about: About, check: Check, record: Digest) {
+    pub(crate) async fn clear(&self, about: ScreeningSubject, check: ScreeningCheck, record: Digest) {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         ledger.pass_proposal(ProposedClearance { about, check, record }.into());
@@ -447,7 +447,7 @@ impl VaspServers {
     }
 
     /// The newest answer of a check.
-    pub(crate) fn answer(&self, about: &About, check: &Check) -> Option<Verdict> {
+    pub(crate) fn answer(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<ScreeningVerdict> {
         self.custody.read(|state| {
             state.clearances.get(&about.id())?.newest(check).map(|newest| newest.answer)
         })
@@ -461,7 +461,7 @@ impl VaspServers {
     }
 
     /// The client asks for transfer 1, and says who has the address.
-    pub(crate) async fn pay(&self, name: &str, holder: Holder) -> About {
+    pub(crate) async fn pay(&self, name: &str, holder: Holder) -> ScreeningSubject {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);
@@ -470,11 +470,11 @@ impl VaspServers {
         let address = intent.destination.clone();
         self.desk().name(CLIENT, Payee { network, address, person, holder }).unwrap();
         ledger.request_withdrawal(intent, 1).unwrap();
-        About::Transfer(transfer(1))
+        ScreeningSubject::Transfer(transfer(1))
     }
 
     /// A transaction pays this to the client's address. Enough blocks follow.
-    pub(crate) async fn receive(&self, txid: &str, amount: u128, from: &Address) -> About {
+    pub(crate) async fn receive(&self, txid: &str, amount: u128, from: &Address) -> ScreeningSubject {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         let deposit = DepositId::of(ETH.network, txid);
@@ -485,7 +485,7 @@ impl VaspServers {
         };
         ledger.run(Command::SeeDeposit { deposit, seen });
         ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
-        About::Deposit(deposit)
+        ScreeningSubject::Deposit(deposit)
     }
 
     /// What the custody server does once transfer 1 is cleared, up to its transaction's confirmation. Returns that.

@@ -12,7 +12,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     fact_content, missing_observers,
     observation::ChainFact,
-    reconciliation::{About, DifferenceKind, Gap},
+    reconciliation::{ReconciledRecord, DifferenceKind, Gap},
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
 };
@@ -38,7 +38,7 @@ pub(super) struct BalancesMemory {
     /// The number of comparisons since a new fact began to wait.
     comparisons: u32,
     /// The gaps between the log and the chain that the last comparison found.
-    gaps: BTreeMap<About, SeenGap>,
+    gaps: BTreeMap<ReconciledRecord, SeenGap>,
 }
 
 #[derive(Clone, Copy)]
@@ -279,7 +279,7 @@ impl BalancesMemory {
                 }
                 (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
                     // Missing money keeps its alarm until somebody has explained it.
-                    let is_unexplained = matches!(about, About::Balance(wallet, asset) if state.reconciliation.lacks(wallet, asset));
+                    let is_unexplained = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.lacks(wallet, asset));
                     let is_recorded = !is_unexplained && !state.reconciliation.is_news(balance);
                     Some(SeenGap::updated(before, gap, is_recorded))
                 }
@@ -291,7 +291,7 @@ impl BalancesMemory {
 
     fn wait(&self, network: Network) -> Wait {
         let alarming = self.gaps.iter().filter(|(_, seen)| seen.status == GapStatus::Alarming);
-        let describe = |(about, seen): (&About, &SeenGap)| match seen.gap {
+        let describe = |(about, seen): (&ReconciledRecord, &SeenGap)| match seen.gap {
             Gap::More(amount) => format!("{about}: {amount} units more than in the log"),
             Gap::Less(amount) => format!("{about}: {amount} units less than in the log"),
             Gap::None => String::new(),
@@ -317,7 +317,7 @@ async fn holds_reserve(
 ) -> Result<bool, StepError> {
     let missing = |asset| {
         let balance =
-            result.balances.iter().find(|balance| balance.about() == About::Balance(wallet, asset));
+            result.balances.iter().find(|balance| balance.about() == ReconciledRecord::Balance(wallet, asset));
         match balance.map(DifferenceKind::gap) {
             Some(Gap::Less(missing)) => missing,
             Some(Gap::None | Gap::More(_)) | None => Amount::ZERO,

@@ -4,7 +4,7 @@
 use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
 use strongroom_domain::{
     Command, DepositId, Digest, Network, State, decide,
-    deposit::{Deposit, DepositSeen, Origin},
+    deposit::{Deposit, DepositSeen, DepositOrigin},
     fact_content, is_from_unrecorded_payment,
     observation::ChainFact,
 };
@@ -79,7 +79,7 @@ impl Observer {
         Ok(self.custody.read(|state| {
             let is_unrecorded = |(id, seen): &(&DepositId, &DepositSeen)| {
                 let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
-                let is_held_back = seen.origin == Origin::Payment
+                let is_held_back = seen.origin == DepositOrigin::Payment
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
                 // The rules also refuse a deposit that an open difference may include, and the server can invent one.
                 let transaction =
@@ -154,7 +154,7 @@ impl Observer {
         let deposit = state.deposits.get(&id)?;
         match deposit {
             Deposit::Checking { seen, .. } | Deposit::Credited(seen)
-                if seen.origin != Origin::Difference =>
+                if seen.origin != DepositOrigin::Difference =>
             {
                 Some(FinalDeposit {
                     seen: seen.as_ref().clone(),
@@ -243,7 +243,7 @@ mod tests {
             account: AccountId(Uuid::from_u128(2)),
             asset: Network::ETHEREUM_DEV.native_asset(),
             amount: Amount::new(5),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place: "place".to_owned(),
             block: BlockRef { height: 7, hash: "07".into() },
             senders: Some(["payer".parse().unwrap()].into()),
@@ -259,7 +259,7 @@ mod tests {
             DepositSeen { address: "another".parse().unwrap(), ..deposit() },
             DepositSeen { asset: "ethereum-dev/usdc".parse().unwrap(), ..deposit() },
             DepositSeen { amount: Amount::new(6), ..deposit() },
-            DepositSeen { origin: Origin::Coinbase, ..deposit() },
+            DepositSeen { origin: DepositOrigin::Coinbase, ..deposit() },
             DepositSeen { block: BlockRef { height: 7, hash: "08".into() }, ..deposit() },
             DepositSeen { senders: Some(["harmless".parse().unwrap()].into()), ..deposit() },
             DepositSeen { senders: None, ..deposit() },

@@ -18,9 +18,9 @@ use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
-    charter::{CharterText, Enrolment, Governance, Link, OutsideWitness, Person, Role, Witnessing},
+    charter::{CharterText, Enrolment, Governance, SignerConnectivity, OutsideWitness, Person, Role, Witnessing},
     policy::Label,
-    signer::Running,
+    signer::SignerBuild,
 };
 
 /// `charter.toml`.
@@ -153,7 +153,7 @@ pub(crate) struct EnrolmentFile {
     name: Label,
     identity_key: Bytes,
     sealing_key: Bytes,
-    running: Option<Running>,
+    running: Option<SignerBuild>,
     witness_key: Option<Bytes>,
 }
 
@@ -236,7 +236,7 @@ fn read_enrolment(path: &Path) -> Result<Enrolment> {
         id: file.signer,
         identity_key: file.identity_key,
         sealing_key: file.sealing_key,
-        link: Link::new(file.witness_key),
+        link: SignerConnectivity::new(file.witness_key),
         label: Some(file.name),
         running: file.running,
     })

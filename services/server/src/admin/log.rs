@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow};
 use strongroom_api::config::Config;
 use strongroom_chains::LogVerifier;
 use strongroom_cli::wait_for;
-use strongroom_domain::{Recorded, State, audit::Audited};
+use strongroom_domain::{RecordedEntry, State, audit::VerifiedState};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
@@ -74,8 +74,8 @@ pub(super) fn state(config: &Config) -> Result<State> {
 /// Verifies the log, and calls `each` with every entry, the state before it, and who caused it.
 pub(super) fn walk(
     config: &Config,
-    mut each: impl FnMut(&State, &Recorded, &str) -> Result<()>,
-) -> Result<Audited> {
+    mut each: impl FnMut(&State, &RecordedEntry, &str) -> Result<()>,
+) -> Result<VerifiedState> {
     let mut verifier = LogVerifier::default();
     each_row(config, |row| {
         let wrong = |error| anyhow!("entry {} of the log is wrong: {error}", row.stored_position);

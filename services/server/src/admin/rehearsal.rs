@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use strongroom_domain::{
-    Event, Recorded, State,
-    policy::{AllowlistDates, Case, Facts, Policy, PolicyDecision},
+    Event, RecordedEntry, State,
+    policy::{AllowlistDates, PolicyInput, PolicyContext, Policy, PolicyDecision},
     transfer::{Requested, TransferEvent},
 };
 
@@ -18,7 +18,7 @@ pub(crate) struct Rehearsed {
 }
 
 /// Returns `None` if the entry doesn't request a transfer. `before` is the state before the entry.
-pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> Option<Rehearsed> {
+pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &RecordedEntry) -> Option<Rehearsed> {
     let requested = recorded.events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         Some(requested)
@@ -28,7 +28,7 @@ pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> 
     let wallet_tier = before.wallets.get(&intent.wallet)?.active().ok()?.tier;
     let groups = charter.groups();
     let since = since(policy, &charter.destinations_since);
-    let proposed = policy.evaluate(&Case {
+    let proposed = policy.evaluate(&PolicyInput {
         intent,
         maker: *maker,
         client: *client,
@@ -38,7 +38,7 @@ pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> 
         // The newest price of that time counts.
         priced: None,
         refills: *refills,
-        facts: Facts {
+        facts: PolicyContext {
             groups: &groups,
             destinations_since: &since,
             usage: &before.usage,

@@ -20,7 +20,7 @@ use strongroom_api::config::Config;
 use strongroom_chains::wallet_lines;
 use strongroom_cli::{ExtraUserConfigFile, Say, cant_write, wait_for};
 use strongroom_domain::{
-    Bytes, Event, LogId, Recorded, State,
+    Bytes, Event, LogId, RecordedEntry, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
 };
 use strongroom_eventlog::{
@@ -188,7 +188,7 @@ impl ReservesExport {
 impl SealedEpoch {
     fn of(
         before: &State,
-        recorded: &Recorded,
+        recorded: &RecordedEntry,
         owed: &EpochClaims,
         sealed: &Sealed,
     ) -> Option<Self> {

@@ -14,7 +14,7 @@ use strongroom_api::{
 use strongroom_cli::{Say, wait_for};
 use strongroom_credentials::TokenId;
 use strongroom_domain::{
-    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, ErrorCode, Timestamp,
+    Aggregate as _, ClientId, Event, PersonId, RecordedEntry, Refusal, ErrorCode, Timestamp,
     charter::{Charter, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
@@ -180,9 +180,9 @@ async fn hand_out(
 }
 
 /// Returns `None` if another build wrote the entry. It is skipped, because the server checks the roles anyway.
-fn read_entry(row: &RawRow) -> Option<Recorded> {
+fn read_entry(row: &RawRow) -> Option<RecordedEntry> {
     let entry = EntryRef::parse(&row.entry).ok()?;
-    Recorded::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
+    RecordedEntry::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Digest, LogId, Network, PersonId, WalletId,
-    charter::{Machine, PeopleChange, Role, Signed},
-    clearance::Check,
+    charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
+    clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
     observation::{ChainFact, MAX_FACTS, Observation},
@@ -43,7 +43,7 @@ struct AwaitedDeposit {
 }
 
 fn enrolment(key: Bytes) -> PeopleChange {
-    PeopleChange::EnrolMachine(Machine {
+    PeopleChange::EnrolMachine(ServiceAccount {
         id: OBSERVER,
         key,
         roles: [Role::Observer].into(),
@@ -60,7 +60,7 @@ fn home_with_observer() -> ServerHome {
 }
 
 async fn demand_observer(bus: &Bus) {
-    let observed = Cleared { check: Check::Observers(1), max_age_s: 86_400 };
+    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
     bus.change_policy(|policy| policy.rules.push(rule("observed", observed))).await;
 }
 
@@ -96,7 +96,7 @@ impl AwaitedDeposit {
     fn observation(&self, seed: u8) -> Value {
         let fact = ChainFact::Deposit(self.id);
         let mut signed =
-            Signed { machine: OBSERVER, at: clock::now(), signature: Bytes::default() };
+            ServiceAccountSignature { machine: OBSERVER, at: clock::now(), signature: Bytes::default() };
         let text = statement::observation(self.log, &signed, &[(fact, self.content)].into());
         signed.signature = Bytes(seeded(seed).sign(text.as_bytes()).to_bytes().to_vec());
         let observation = Observation { facts: [fact].into(), signed };
@@ -170,7 +170,7 @@ async fn the_longest_observation_reaches_the_rules() {
     let server = home.serve_for_machines("").await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
     let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
-    let signed = Signed { machine: OBSERVER, at: clock::now(), signature: Bytes(vec![0; 64]) };
+    let signed = ServiceAccountSignature { machine: OBSERVER, at: clock::now(), signature: Bytes(vec![0; 64]) };
     let body = json!({ "observation": { "facts": facts, "signed": signed } });
     let answer = server.machine(OBSERVER, SEED).post("/api/v1/observations", "k", &body).await;
     assert_refused(answer, "the log doesn't say");

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use strongroom_domain::{Recorded, SignerId, State, decide};
+use strongroom_domain::{RecordedEntry, SignerId, State, decide};
 use strongroom_eventlog::{Chain, EntryRef, leaf_hash};
 use strongroom_signer::follower::{Follower, JournalState, Pinned, Replayed};
 
@@ -21,10 +21,10 @@ static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {
     states
 });
 
-fn recorded_log() -> Vec<Recorded> {
+fn recorded_log() -> Vec<RecordedEntry> {
     let lines: Vec<_> = LOG.lines().map(str::as_bytes).collect();
     let read = |pair: &[&[u8]]| {
-        Recorded::read(&EntryRef::parse(pair[0]).unwrap(), leaf_hash(pair[0]), pair[1]).unwrap()
+        RecordedEntry::read(&EntryRef::parse(pair[0]).unwrap(), leaf_hash(pair[0]), pair[1]).unwrap()
     };
     lines.chunks(2).map(read).collect()
 }
@@ -36,8 +36,8 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     let _ = Chain::start().extend(line, payload);
     let Ok(entry) = EntryRef::parse(line) else { return false };
     assert_eq!(entry.encode().unwrap(), line);
-    let Ok(read) = Recorded::read(&entry, leaf_hash(line), payload) else { return false };
-    assert_eq!(Recorded::payload(&read.command, &read.events).unwrap(), payload);
+    let Ok(read) = RecordedEntry::read(&entry, leaf_hash(line), payload) else { return false };
+    assert_eq!(RecordedEntry::payload(&read.command, &read.events).unwrap(), payload);
     // Signers decide every command again, so none may make them panic. An empty state would refuse
     // nearly all of them at the first rule.
     let index = usize::try_from(entry.position.get() - 1).unwrap() % STATES.len();

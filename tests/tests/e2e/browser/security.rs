@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::time::SystemTime;
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
-    signer::{Running, Visited},
+    signer::{SignerBuild, Visited},
     statement,
 };
 use strongroom_domain_testkit::names::{label, public, sign};
@@ -102,7 +102,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         at: SystemTime::now().into(),
         custodians: custodians.into(),
         seal: label("004417"),
-        running: Running { program: Digest([1; 32]), hsm: None },
+        running: SignerBuild { program: Digest([1; 32]), hsm: None },
         answers: Vec::new(),
         signature: Bytes::default(),
     };

@@ -17,7 +17,7 @@ use strongroom_commands::{Bus, ChainNodes};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, empty_bus, simulated_signers};
 use strongroom_domain::deposit::Deposit;
 use strongroom_domain::{
-    AccountId, Address, DepositId, Network, Recorded, State, Stream, WalletId,
+    AccountId, Address, DepositId, Network, RecordedEntry, State, Stream, WalletId,
 };
 use strongroom_domain_testkit::names::clock;
 use strongroom_eventlog::Position;
@@ -128,7 +128,7 @@ impl WatchedAddress {
     /// The types of a deposit's events, without their first part.
     async fn history(&self, deposit: DepositId) -> Vec<String> {
         let entries = entries_after(&*self.bus.log(), Position::START).await;
-        let events = entries.iter().flat_map(Recorded::each);
+        let events = entries.iter().flat_map(RecordedEntry::each);
         let own = events.filter(|happened| happened.stream == Stream::Deposit(deposit));
         own.map(|happened| happened.event.kind().trim_start_matches("deposit.").to_owned())
             .collect()

@@ -8,7 +8,7 @@
 use bitcoin::psbt::PsbtSighashType;
 use bitcoin::{Sequence, TapSighashType, absolute::LockTime, transaction::Version};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::wallet::Coin;
+use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{AddressPath, Amount, Branch, Bytes, Intent, Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{
@@ -22,15 +22,15 @@ use super::offline::with_hsm;
 use super::transactions::{RawTransaction, add_output, altered, strange_outpoint, strange_script};
 
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
-type Bent = fn(&TestWallet, &Intent, &Coin) -> (Bytes, u128);
+type Bent = fn(&TestWallet, &Intent, &Utxo) -> (Bytes, u128);
 
-fn with_intent(c: &TestWallet, intent: &Intent, coin: &Coin, change: fn(&mut Intent)) -> Bytes {
+fn with_intent(c: &TestWallet, intent: &Intent, coin: &Utxo, change: fn(&mut Intent)) -> Bytes {
     let mut other = intent.clone();
     change(&mut other);
     c.psbt(&other, coin, FEE)
 }
 
-fn bent(c: &TestWallet, i: &Intent, coin: &Coin, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
+fn bent(c: &TestWallet, i: &Intent, coin: &Utxo, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
     (altered(&c.psbt(i, coin, FEE), change), FEE)
 }
 

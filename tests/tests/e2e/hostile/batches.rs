@@ -4,7 +4,7 @@ use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, BatchPayout, ReturnAuthorised, ReturnPurpose};
-use strongroom_domain::wallet::Coin;
+use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
 use strongroom_domain_testkit::names::{OLA, clock};
 use strongroom_signer_testkit::{
@@ -26,7 +26,7 @@ type Bend = fn(&mut Vec<BatchPayout>);
 /// Two approved payments with the same address and amount, and a UTXO that covers both.
 struct TwoPayees {
     members: [TransferRequest; 2],
-    coin: Coin,
+    coin: Utxo,
 }
 
 impl TwoPayees {

@@ -6,7 +6,7 @@ use strongroom_chains::{SignedTx, TransferContext};
 use strongroom_domain::{
     Command, FundsModel, KeyId, Network, SignerId, Timestamp, TransferId,
     charter::Enrolment,
-    key::{Custody, Protocol},
+    key::{KeyScheme, Protocol},
     protocol::{LogEntry, SignerResponse},
     signer::ProgramReport,
     transfer::AttemptSigned,
@@ -147,10 +147,10 @@ impl Cluster {
     }
 
     fn make_key(&mut self, protocol: Protocol, holders: &[usize]) -> KeyId {
-        match protocol.custody() {
-            Custody::Cosigners => panic!("a multisig key names its cosigners"),
-            Custody::Shares => self.make_in_rounds(protocol, holders),
-            Custody::Whole => {
+        match protocol.scheme() {
+            KeyScheme::Cosigners => panic!("a multisig key names its cosigners"),
+            KeyScheme::Shares => self.make_in_rounds(protocol, holders),
+            KeyScheme::Whole => {
                 if holders == [HSM] {
                     self.signers[HSM].move_to_process();
                 }
@@ -239,7 +239,7 @@ impl Cluster {
     pub(super) fn signed(&self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
         let attempt = self.ledger.state.transfers[&transfer].attempts().unwrap().current.attempt;
         let protocol = self.ledger.state.keys[&wallet.key].existing().unwrap().plan.protocol;
-        let signatures = if protocol.custody() == Custody::Shares {
+        let signatures = if protocol.scheme() == KeyScheme::Shares {
             self.signs(wallet, transfer)
         } else {
             match self.reader(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {

@@ -5,15 +5,15 @@
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::charter::{Machine, PeopleChange, Role, Signed};
+use strongroom_domain::charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature};
 use strongroom_domain::clearance::{
-    About, Answered, Author, Check, ClearanceEvent, Proof, Verdict,
+    ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, ClearanceEvent, AddressOwnershipProof, ScreeningVerdict,
 };
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
 use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
-    self, ClientRules, ComplianceRules, Demand, KeepYears, ListRules, Policy, ScreeningOutcome,
+    self, ClientRules, ComplianceRules, RuleEffect, KeepYears, ListRules, Policy, ScreeningOutcome,
     TravelRules,
 };
 use strongroom_domain::proposal::Subject;
@@ -57,7 +57,7 @@ fn key() -> SigningKey {
 
 /// Demands clearances for payments to the second destination, and a list of sanctions for all.
 fn supervise(policy: &mut Policy) {
-    let demand = Demand::Cleared(policy::Cleared { check: Check::TravelRule, max_age_s: FRESH_S });
+    let demand = RuleEffect::Cleared(policy::Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
     policy.rules.push(of_second("messages", demand));
     let classes = vec![label("basic"), label("professional")];
     policy.compliance = Some(ComplianceRules {
@@ -80,7 +80,7 @@ fn supervise(policy: &mut Policy) {
 fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
     let (mut cluster, wallet, _) = governed_by(time, supervise);
     let ledger = &mut cluster.ledger;
-    let machine = Machine {
+    let machine = ServiceAccount {
         id: SERVER,
         key: public(&key()),
         roles: [Role::Compliance].into(),
@@ -102,24 +102,24 @@ fn client_of(ledger: &TestLedger, wallet: &TestWallet) -> ClientId {
 }
 
 /// What the compliance server signs now. The signature is missing.
-fn unsigned(ledger: &TestLedger) -> Signed {
-    Signed { machine: SERVER, at: ledger.now, signature: Bytes::default() }
+fn unsigned(ledger: &TestLedger) -> ServiceAccountSignature {
+    ServiceAccountSignature { machine: SERVER, at: ledger.now, signature: Bytes::default() }
 }
 
 /// What the compliance server says now about a transfer. It counts for a day.
 fn answer(
     ledger: &TestLedger,
     transfer: TransferId,
-    answer: Verdict,
+    answer: ScreeningVerdict,
     change: impl FnOnce(&mut Answered),
 ) -> Answered {
-    let author = Author::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
-    let about = About::Transfer(transfer);
-    let check = Check::TravelRule;
+    let author = ScreeningAuthor::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
+    let about = ScreeningSubject::Transfer(transfer);
+    let check = ScreeningCheck::TravelRule;
     let mut answered = Answered { about, check, answer, record: None, proof: None, author };
     change(&mut answered);
     let text = statement::clearance(&ledger.state, log_id(&ledger.state), &answered);
-    if let Author::Server { signed, .. } = &mut answered.author {
+    if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
         signed.signature = sign(&key(), &text);
     }
     answered
@@ -147,10 +147,10 @@ fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
 fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet {
     let review_by = ledger.now.plus_seconds(DAY_S);
     let status = ClientStatus::Active { class: label(class), review_by };
-    let author = clients::Author::Server;
+    let author = clients::ClientStatusAuthor::Server;
     let set = ClientStatusSet { client, status, record: None, author: author(unsigned(ledger)) };
     let signature = sign(&key(), &statement::client_status(log_id(&ledger.state), &set));
-    ClientStatusSet { author: author(Signed { signature, ..unsigned(ledger) }), ..set }
+    ClientStatusSet { author: author(ServiceAccountSignature { signature, ..unsigned(ledger) }), ..set }
 }
 
 /// Requests a payment that compliance must clear.
@@ -165,7 +165,7 @@ fn ask(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
 fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     let request = ask(ledger, wallet);
     let transfer = request.intent.transfer;
-    let clear = answer(ledger, transfer, Verdict::Clear, |_| ());
+    let clear = answer(ledger, transfer, ScreeningVerdict::Clear, |_| ());
     ledger.run(Command::AnswerCheck(clear));
     ledger.run(Command::ClearTransfer { transfer });
     request
@@ -199,8 +199,8 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
     vec![
         ("clearance-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = answer(f, request.intent.transfer, Verdict::Clear, |_| ());
-            let Author::Server { signed, .. } = &mut forged.author else { panic!() };
+            let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
             signed.signature = sign(&key_of(ANN.0), "Clear");
             write(f, before, forged)
         }),
@@ -216,29 +216,29 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
             shown.run(Command::RequestTransfer { intent, proposal, maker, expires_at });
             f.run(command);
-            let cleared = answer(&shown, request.intent.transfer, Verdict::Clear, |_| ());
+            let cleared = answer(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             write(f, before, cleared)
         }),
         ("clearance-again-after-refusal", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let transfer = request.intent.transfer;
-            let cleared = answer(f, transfer, Verdict::Clear, |_| ());
+            let cleared = answer(f, transfer, ScreeningVerdict::Clear, |_| ());
             f.run(Command::AnswerCheck(cleared.clone()));
-            let refused = answer(f, transfer, Verdict::Refuse, |_| ());
+            let refused = answer(f, transfer, ScreeningVerdict::Refuse, |_| ());
             f.run(Command::AnswerCheck(refused));
             write(f, before, cleared)
         }),
         ("clearance-that-counts-for-longer", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = answer(f, request.intent.transfer, Verdict::Clear, |_| ());
-            let Author::Server { until, .. } = &mut forged.author else { panic!() };
+            let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
             *until = until.plus_seconds(DAY_S);
             write(f, before, forged)
         }),
         ("clearance-by-officers-who-were-not-asked", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let officers = Author::Officers { proposal: ProposalId(Uuid::now_v7()) };
-            let forged = answer(f, request.intent.transfer, Verdict::Clear, |answered| {
+            let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
+            let forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
                 answered.author = officers;
             });
             write(f, before, forged)
@@ -306,16 +306,16 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         }),
         ("compliance-clears-listed-address", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let lists = |answered: &mut Answered| answered.check = Check::Lists;
-            let answered = answer(f, request.intent.transfer, Verdict::Clear, lists);
+            let lists = |answered: &mut Answered| answered.check = ScreeningCheck::Lists;
+            let answered = answer(f, request.intent.transfer, ScreeningVerdict::Clear, lists);
             write(f, before, answered)
         }),
         ("compliance-answers-in-advance", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let tomorrow = f.now.plus_seconds(DAY_S);
-            let answered = answer(f, request.intent.transfer, Verdict::Clear, |answered| {
-                let signed = Signed { at: tomorrow, ..unsigned(f) };
-                answered.author = Author::Server { until: tomorrow.plus_seconds(DAY_S), signed };
+            let answered = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
+                let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(f) };
+                answered.author = ScreeningAuthor::Server { until: tomorrow.plus_seconds(DAY_S), signed };
             });
             write(f, before, answered)
         }),
@@ -334,10 +334,10 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             let (before, client) = (f.head(), client_of(f, c));
             let (network, address) = (c.network, second_of(f));
             let (at, nonce, signature) = (f.now, Uuid::now_v7(), "c21w".to_owned());
-            let answered = answer(f, TransferId(nonce), Verdict::Clear, |answered| {
-                answered.about = About::Address { network, address, client };
-                answered.check = Check::Ownership;
-                answered.proof = Some(Proof::Message { at, nonce, signature });
+            let answered = answer(f, TransferId(nonce), ScreeningVerdict::Clear, |answered| {
+                answered.about = ScreeningSubject::Address { network, address, client };
+                answered.check = ScreeningCheck::Ownership;
+                answered.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
             });
             write(f, before, answered)
         }),
@@ -382,7 +382,7 @@ fn signers_pay_nothing_without_current_answers_and_lists() {
     cluster.pays(&wallet);
 
     answers("clearance-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
-    let refused = answer(&cluster.ledger, checked, Verdict::Refuse, |_| ());
+    let refused = answer(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
     cluster.ledger.run(Command::AnswerCheck(refused));
     answers("clearance-refused-since", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);

@@ -12,7 +12,7 @@ use strongroom_chains::bitcoin::multisig::build;
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
-use strongroom_domain::wallet::Coin;
+use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::wallet::{
@@ -26,15 +26,15 @@ use super::rounds::{ProtocolMessages, step};
 use super::transactions::{add_output, altered, strange_outpoint, strange_script};
 
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
-type Bent = fn(&mut Shared, &Intent, &Coin) -> (Bytes, u128);
+type Bent = fn(&mut Shared, &Intent, &Utxo) -> (Bytes, u128);
 
-fn other(s: &Shared, intent: &Intent, coin: &Coin, change: fn(&mut Intent)) -> (Bytes, u128) {
+fn other(s: &Shared, intent: &Intent, coin: &Utxo, change: fn(&mut Intent)) -> (Bytes, u128) {
     let mut other = intent.clone();
     change(&mut other);
     (s.honest(&other, coin), FEE)
 }
 
-fn bent(s: &Shared, i: &Intent, coin: &Coin, change: fn(&mut Psbt)) -> (Bytes, u128) {
+fn bent(s: &Shared, i: &Intent, coin: &Utxo, change: fn(&mut Psbt)) -> (Bytes, u128) {
     (altered(&s.honest(i, coin), change), FEE)
 }
 

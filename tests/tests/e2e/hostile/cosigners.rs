@@ -13,11 +13,11 @@ use strongroom_chains::bitcoin::multisig::{
 };
 use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_chains::{key_address, spend_proof};
-use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
 use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
 use strongroom_domain::transfer::AttemptAuthorised;
-use strongroom_domain::wallet::{AddressDerived, Coin, OutPoint, Tier};
+use strongroom_domain::wallet::{AddressDerived, Utxo, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Spends, WalletId, statement,
@@ -223,7 +223,7 @@ fn sign(account: &Xpriv, path: [u32; 2], shape: Shape, digest: [u8; 32]) -> [u8;
 
 impl Shared {
     /// Records and credits a deposit, and keeps the transaction that made it.
-    pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Coin {
+    pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Utxo {
         let chain = utxo::Chain::of(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, self.wallet.deposit.as_str()).unwrap();
         let (coin, previous) = made(to.script(), COIN);
@@ -237,7 +237,7 @@ impl Shared {
             account: self.wallet.account,
             asset: NETWORK.native_asset(),
             amount: Amount::new(COIN),
-            origin: Origin::Payment,
+            origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 7, hash: txid.into() },
             senders: None,
@@ -247,7 +247,7 @@ impl Shared {
         coin
     }
 
-    pub(super) fn honest(&self, intent: &Intent, coin: &Coin) -> Bytes {
+    pub(super) fn honest(&self, intent: &Intent, coin: &Utxo) -> Bytes {
         self.over(&self.descriptor, intent, std::slice::from_ref(coin), FEE)
     }
 
@@ -256,7 +256,7 @@ impl Shared {
         &self,
         descriptor: &Descriptor,
         intent: &Intent,
-        coins: &[Coin],
+        coins: &[Utxo],
         fee: u128,
     ) -> Bytes {
         let sum: u128 = coins.iter().map(|coin| coin.amount.units()).sum();
@@ -277,7 +277,7 @@ impl Shared {
         ledger: &mut TestLedger,
         request: &TransferRequest,
         attempt: AttemptAuthorised,
-        coin: &Coin,
+        coin: &Utxo,
     ) {
         let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
         self.wallet.authorise(ledger, request, attempt, spends);
@@ -295,7 +295,7 @@ impl Shared {
 }
 
 /// A transaction that pays this amount to a script, and its UTXO.
-pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Coin, Bytes) {
+pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Utxo, Bytes) {
     let nonce = Digest::of(Uuid::now_v7().as_bytes());
     let spent = Spent { txid: bitcoin::Txid::from_byte_array(nonce.0), vout: 0 };
     let input = TxIn {
@@ -312,6 +312,6 @@ pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Coin, By
         output: vec![TxOut { value, script_pubkey }],
     };
     let outpoint = format!("{}:0", transaction.compute_txid()).parse().unwrap();
-    let coin = Coin::new(outpoint, Amount::new(amount), DEPOSIT);
+    let coin = Utxo::new(outpoint, Amount::new(amount), DEPOSIT);
     (coin, Bytes(encode::serialize(&transaction)))
 }

@@ -7,7 +7,7 @@
 use strongroom_domain::charter::{CharterEvent, PeopleChange, PolicyTightened, Role};
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
 use strongroom_domain::policy::{
-    Approvals, Delay, Demand, Destination, LimitPer, Policy, PolicyRule, Scope, Threshold,
+    Approvals, Delay, RuleEffect, Destination, LimitPer, Policy, PolicyRule, Scope, Threshold,
     Velocity, VelocityLimit,
 };
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
@@ -91,7 +91,7 @@ fn limit(policy: &mut Policy, second: &Address) {
         scope: Scope { over, ..Scope::default() },
         ..rule("large-waits", Delay { seconds: WAITS_S })
     });
-    let daily = Demand::Velocity(Velocity {
+    let daily = RuleEffect::Velocity(Velocity {
         window_s: 86_400,
         per: LimitPer::Destination,
         max: VelocityLimit::Amount { asset, units: Amount::new(MOST) },

@@ -11,13 +11,13 @@ use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::{Act, Order};
 use strongroom_chains::{Payable, key_address, payable};
 use strongroom_commands::{Bus, CommandError, Request};
-use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, Origin, SeenAgain};
+use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, DepositOrigin, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
-    Demand, Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, Scope, Upkeep, Velocity,
+    RuleEffect, Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, Scope, Upkeep, Velocity,
     VelocityLimit, WalletCeiling,
 };
-use strongroom_domain::transfer::{Lapsed, Move, MoveRequested};
+use strongroom_domain::transfer::{Lapsed, InternalTransfer, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
@@ -129,16 +129,16 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.id };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
     for (id, scope, demand) in [
-        ("fee-btc", Scope::default(), Demand::FeeCap(FeeCap { asset: BTC, max: CAP })),
+        ("fee-btc", Scope::default(), RuleEffect::FeeCap(FeeCap { asset: BTC, max: CAP })),
         (
             "node-ceiling",
             Scope { wallets: [node.id].into(), ..Scope::default() },
-            Demand::WalletCeiling(ceiling),
+            RuleEffect::WalletCeiling(ceiling),
         ),
         (
             "a-day",
             Scope { networks: [NETWORK].into(), ..Scope::default() },
-            Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
+            RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
         ),
     ] {
         policy.rules.push(PolicyRule { id: label(id), scope, demand });
@@ -158,7 +158,7 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
         account: node.account,
         asset: BTC,
         amount: Amount::new(amount),
-        origin: Origin::Payment,
+        origin: DepositOrigin::Payment,
         place: format!("{hash}:0"),
         block: BlockRef { height: 1, hash: hash.into() },
         senders: None,
@@ -210,7 +210,7 @@ fn lapse(transfer: TransferId) -> Command {
 fn channel(node: &TestWallet, to: Address, amount: u128) -> MoveRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
-    let internal = Move { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

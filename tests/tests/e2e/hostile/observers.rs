@@ -9,8 +9,8 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, PersonId, ProposalId,
     Spends, Stream, TransferId,
-    charter::{Governance, Machine, PeopleChange, Person, Role, Signed},
-    clearance::Check,
+    charter::{Governance, ServiceAccount, PeopleChange, Person, Role, ServiceAccountSignature},
+    clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
     key::Protocol,
@@ -91,7 +91,7 @@ fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command:
 /// Enrols three observers and a compliance officer, and demands two observers.
 fn demand_observers(ledger: &mut TestLedger) {
     for id in [FIRST, SECOND, THIRD] {
-        let machine = Machine {
+        let machine = ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [Role::Observer].into(),
@@ -111,7 +111,7 @@ fn demand_observers(ledger: &mut TestLedger) {
     change_policy(ledger, |policy| {
         let networks = [Network::ETHEREUM_DEV, Network::TRON].into();
         let scope = Scope { networks, ..Scope::default() };
-        let demand = Cleared { check: Check::Observers(2), max_age_s: 86_400 };
+        let demand = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
         policy.rules.push(PolicyRule { scope, ..rule(RULE, demand) });
     });
 }
@@ -119,7 +119,7 @@ fn demand_observers(ledger: &mut TestLedger) {
 /// Returns what an observer signs if it reads this log, and its nodes show the fact.
 fn observation(ledger: &TestLedger, fact: ChainFact, observer: PersonId) -> Observation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
-    let mut signed = Signed { machine: observer, at: ledger.now, signature: Bytes::default() };
+    let mut signed = ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
     let text = statement::observation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
     Observation { facts: [fact].into(), signed }

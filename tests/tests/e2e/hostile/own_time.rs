@@ -3,7 +3,7 @@
 //! entries then.
 
 use strongroom_domain::policy::{
-    Allowlist, Day, Delay, Demand, Hours, PolicyRule, Scope, Velocity,
+    Allowlist, Day, Delay, RuleEffect, Hours, PolicyRule, Scope, Velocity,
 };
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{
@@ -26,7 +26,7 @@ use super::governed::{governed_by, next, request, two_hours_ago};
 const HOUR_S: u64 = 3_600;
 
 /// A rule for the second destination only, so that honest payments after a case aren't affected.
-pub(super) fn of_second(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+pub(super) fn of_second(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
     let scope = Scope { destinations: [label("second")].into(), ..Scope::default() };
     PolicyRule { scope, ..rule(id, demand) }
 }
@@ -112,7 +112,7 @@ fn spaced_payments() -> SpacedPayments {
     let start = Timestamp::from_micros(two_hours_ago().micros() - HOUR_S * 1_000_000);
     let (mut cluster, wallet, to) = governed_by(start, |policy| {
         for rule in &mut policy.rules {
-            if let Demand::Velocity(Velocity { window_s, .. }) = &mut rule.demand {
+            if let RuleEffect::Velocity(Velocity { window_s, .. }) = &mut rule.demand {
                 *window_s = HOUR_S;
             }
         }

@@ -7,8 +7,8 @@
 use strongroom_domain::account::AccountEvent;
 use strongroom_domain::deposit::{BlockRef, DepositEvent};
 use strongroom_domain::key::{Confirmed, KeyEvent};
-use strongroom_domain::labels::{LabelChanged, LabelEvent, Labelled};
-use strongroom_domain::policy::{Approvals, Demand, Quorum, Quorums};
+use strongroom_domain::labels::{LabelChanged, LabelEvent, LabelTarget};
+use strongroom_domain::policy::{Approvals, RuleEffect, Quorum, Quorums};
 use strongroom_domain::proposal::{
     Opened, ProposalEvent, ProposedTransfer, ProveReserves, Subject,
 };
@@ -18,7 +18,7 @@ use strongroom_domain::reserves::Proven;
 use strongroom_domain::transfer::{
     Abstention, AttemptAuthorised, AttemptSigned, Failed, TransferEvent,
 };
-use strongroom_domain::wallet::{AddressDerived, Coin, UtxosReserved, WalletEvent};
+use strongroom_domain::wallet::{AddressDerived, Utxo, UtxosReserved, WalletEvent};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, Command, DifferenceId, Event, Intent,
     KeyId, Network, ProposalId, SignerId, Spends, Stream, Timestamp, WalletId,
@@ -160,7 +160,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-policy-of-lone-approvers", |f, c| {
             let before = f.head();
             // A valid rule, because other rules can require more approvals. Here none does.
-            let alone = Demand::Approvals(Approvals { require: quorum(1, "board") });
+            let alone = RuleEffect::Approvals(Approvals { require: quorum(1, "board") });
             change_policy(f, |policy| policy.rules[1].demand = alone);
             let (request, command) = c.request(f);
             let mut events = f.decide(command.clone());
@@ -294,7 +294,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-label-of-invented-proposal", |f, c| {
             let before = f.head();
-            let (wallet, maker) = (Labelled::Wallet(c.id), MAKER);
+            let (wallet, maker) = (LabelTarget::Wallet(c.id), MAKER);
             f.run(Command::ChangeLabel { labelled: wallet, label: label("hot"), person: maker });
             // The command can't name a proposal.
             let command =
@@ -342,7 +342,7 @@ fn force_attempt(
     ledger: &mut TestLedger,
     wallet: &TestWallet,
     request: &TransferRequest,
-    coin: &Coin,
+    coin: &Utxo,
 ) {
     let (attempt, spends) = wallet.honest_attempt(ledger, request, coin);
     let transfer = request.intent.transfer;

@@ -11,7 +11,7 @@ use strongroom_chains::bitcoin::multisig::{Partial, Places, UnsignedTx};
 use strongroom_chains::spend_proof::{payload, verify_proof};
 use strongroom_chains::{Context, Sender, messages};
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::key::{Custody, Halted, Proof, Protocol, Proven};
+use strongroom_domain::key::{KeyScheme, Halted, PossessionStatus, Protocol, Proven};
 use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
@@ -173,7 +173,7 @@ pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let log = cluster.ledger.state.charter.in_force().unwrap().log;
     let text = statement::spend_proof(log, key, 1, &active.public_key);
-    let signatures = if active.plan.protocol.custody() == Custody::Shares {
+    let signatures = if active.plan.protocol.scheme() == KeyScheme::Shares {
         let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]
@@ -187,7 +187,7 @@ pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     verify_proof(&active, 1, &text, &signatures).unwrap();
     cluster.ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
     let now = cluster.ledger.state.keys[&key].active().unwrap();
-    assert_eq!(now.proof, Proof::Given { epoch: 1 });
+    assert_eq!(now.proof, PossessionStatus::Given { epoch: 1 });
 }
 
 #[test]

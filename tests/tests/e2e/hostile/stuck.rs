@@ -10,7 +10,7 @@ use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
     Abandoned, AttemptAuthorised, ReturnAuthorised, ReturnPurpose, TransferEvent,
 };
-use strongroom_domain::wallet::{Coin, OutPoint};
+use strongroom_domain::wallet::{Utxo, OutPoint};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, Network, Spends, Stream,
 };
@@ -31,7 +31,7 @@ use super::offline::with_hsm;
 use super::transactions::{RawTransaction, add_output, altered, strange_script};
 
 /// Makes the bytes of a false replacement or child, and the fee that the log states.
-type Bent = fn(&TestWallet, &TransferRequest, &Coin) -> (Bytes, u128);
+type Bent = fn(&TestWallet, &TransferRequest, &Utxo) -> (Bytes, u128);
 
 /// The replacement's fee.
 const MORE: u128 = 2 * FEE;
@@ -49,12 +49,12 @@ fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes
     made.unwrap().to_bytes()
 }
 
-fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Coin) -> Bytes {
+fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Utxo) -> Bytes {
     c.psbt(&request.intent, coin, FEE)
 }
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
-pub(super) fn cancellation(c: &TestWallet, coin: &Coin) -> (Bytes, u128) {
+pub(super) fn cancellation(c: &TestWallet, coin: &Utxo) -> (Bytes, u128) {
     let chain = utxo::Chain::of(c.network).unwrap();
     let cap = Amount::new(FEE_CAP);
     let replaced = Some(Amount::new(MORE));
@@ -127,7 +127,7 @@ fn children() -> Vec<(&'static str, Bent)> {
 }
 
 /// An honest attempt that is signed.
-fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Coin) {
+fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
     let coin = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
     c.authorise_honestly(&mut cluster.ledger, &request, &coin);
@@ -141,8 +141,8 @@ pub(super) fn cancelled(
     cluster: &mut Cluster,
     c: &TestWallet,
     request: &TransferRequest,
-    coin: &Coin,
-) -> Coin {
+    coin: &Utxo,
+) -> Utxo {
     let transfer = request.intent.transfer;
     let attempts =
         |cluster: &Cluster| cluster.ledger.state.transfers[&transfer].attempts().cloned();
@@ -154,7 +154,7 @@ pub(super) fn cancelled(
     let transaction = attempts(cluster).unwrap().signed.unwrap().transaction;
     let amount = Amount::new(coin.amount.units() - fee);
     let outpoint = OutPoint { txid: transaction.as_str().into(), vout: 0 };
-    let back = Coin::new(outpoint, amount, CHANGE);
+    let back = Utxo::new(outpoint, amount, CHANGE);
     let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
     let fee = Amount::new(fee);
     let abandoned = Abandoned { attempt, transaction, block, fee };
@@ -167,7 +167,7 @@ fn replace(
     ledger: &mut TestLedger,
     c: &TestWallet,
     request: &TransferRequest,
-    coin: &Coin,
+    coin: &Utxo,
     attempt: AttemptAuthorised,
 ) {
     c.authorise(ledger, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
@@ -389,7 +389,7 @@ fn signers_stop_at_change_that_no_transaction_returned() {
     let Command::ConfirmTransfer { confirmed, change, .. } = &mut command else { panic!() };
     // The payment has two outputs.
     let outpoint = OutPoint { txid: confirmed.transaction.as_str().into(), vout: 2 };
-    change.push(Coin::new(outpoint, Amount::new(COIN), CHANGE));
+    change.push(Utxo::new(outpoint, Amount::new(COIN), CHANGE));
     lie.run(command);
     cluster.lied_to("power-change-that-no-transaction-returned", &lie.after(before));
     cluster.pays(&c);

@@ -5,9 +5,9 @@ use strongroom_chains::bitcoin::{self as utxo, Plan};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::transfer::{Move, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
 use strongroom_domain::wallet::{
-    AddressDerived, Coin, Rotation, RotationApproved, UtxoAdded, WalletEvent,
+    AddressDerived, Utxo, Rotation, RotationApproved, UtxoAdded, WalletEvent,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, Event, Intent, Network, ProposalId, Spends,
@@ -78,7 +78,7 @@ pub(super) fn sweep(
     ledger: &TestLedger,
     old: &TestWallet,
     new: &TestWallet,
-    coin: &Coin,
+    coin: &Utxo,
 ) -> MoveRequested {
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
@@ -86,11 +86,11 @@ pub(super) fn sweep(
     let intent = Intent { amount: coin.amount, fee_cap, ..sweep_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
-    let internal = Move { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
+    let internal = InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 
-pub(super) fn bytes(old: &TestWallet, coin: &Coin, to: &Address) -> Bytes {
+pub(super) fn bytes(old: &TestWallet, coin: &Utxo, to: &Address) -> Bytes {
     let chain = utxo::Chain::of(NETWORK).unwrap();
     let plan = Plan { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
     let intent = Intent { amount: coin.amount, ..sweep_intent(old, to) };
@@ -103,7 +103,7 @@ fn authorised(
     cluster: &mut Cluster,
     wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
-    made: impl FnOnce(&TestWallet, &Coin, &Address) -> (Bytes, u128),
+    made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> TransferId {
     let Wallets { old, new, .. } = wallets;
     let coin = old.fund(&mut cluster.ledger);
@@ -124,7 +124,7 @@ fn attempted(
     cluster: &mut Cluster,
     wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
-    made: impl FnOnce(&TestWallet, &Coin, &Address) -> (Bytes, u128),
+    made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> SignerResponse {
     let transfer = authorised(cluster, wallets, change, made);
     cluster.reader(0).commit(transfer, 1)

@@ -6,7 +6,7 @@
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::Upkeep;
-use strongroom_domain::transfer::{Move, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
 use strongroom_domain::wallet::AddressDerived;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network, Spends,
@@ -85,7 +85,7 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequest
         fee_cap: Amount::new(CAP),
         ..wallet.intent()
     };
-    let internal = Move { from, to: wallet.id, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = InternalTransfer { from, to: wallet.id, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

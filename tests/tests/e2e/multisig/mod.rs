@@ -16,7 +16,7 @@ use strongroom_chains::bitcoin::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 use strongroom_sandbox::{
     deployment::Programs,
@@ -196,7 +196,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
     let outpoint = OutPoint { txid: spent.txid.to_string().into(), vout: spent.vout };
     let path = AddressPath { branch: Branch::Deposit, index: 0 };
     let amount = |units: u64| Amount::new(units.into());
-    let coin = Coin::new(outpoint, amount(100_000_000), path);
+    let coin = Utxo::new(outpoint, amount(100_000_000), path);
     let change = Some(amount(49_990_000));
     let plan = Plan { inputs: vec![coin], change, fee: amount(10_000) };
     let id = "01890a5d-ac96-774b-bcce-b302099a8057";

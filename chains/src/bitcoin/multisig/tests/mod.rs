@@ -26,7 +26,7 @@ use bitcoin::{
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
     Address, AddressPath, Branch, Bytes, Digest, Network,
-    wallet::{Coin, OutPoint},
+    wallet::{Utxo, OutPoint},
 };
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
@@ -47,7 +47,7 @@ struct TestWallet {
     descriptor: Descriptor,
     /// In the order of the places.
     secrets: Vec<CosignerSecret>,
-    coins: Vec<Coin>,
+    coins: Vec<Utxo>,
     /// The transactions that created the UTXOs, by id.
     previous: BTreeMap<String, Bytes>,
 }
@@ -130,7 +130,7 @@ impl TestWallet {
         let id = transaction.compute_txid().to_string();
         self.previous.insert(id.clone(), encode::serialize(&transaction).into());
         let outpoint = OutPoint { txid: id.into(), vout: 1 };
-        self.coins.push(Coin::new(outpoint, sats(value), path));
+        self.coins.push(Utxo::new(outpoint, sats(value), path));
     }
 
     fn owns(&self, address: &Address) -> Option<AddressPath> {

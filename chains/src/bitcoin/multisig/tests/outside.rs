@@ -102,7 +102,7 @@ fn theirs(wallet: &TestWallet) -> Psbt {
         let branch = usize::from(path.branch == Branch::Change);
         branches[branch].at_derivation_index(path.index).unwrap()
     };
-    let previous = |coin: &strongroom_domain::wallet::Coin| -> bitcoin::Transaction {
+    let previous = |coin: &strongroom_domain::wallet::Utxo| -> bitcoin::Transaction {
         encode::deserialize(wallet.previous[coin.outpoint.txid.as_str()].as_slice()).unwrap()
     };
     let input = |coin| TxIn {

@@ -27,7 +27,7 @@ fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {
 #[test]
 fn the_value_of_a_token_is_that_of_its_whole_units() {
     let mut input = TestTransfer::new();
-    let value = Demand::Velocity(Velocity {
+    let value = RuleEffect::Velocity(Velocity {
         window_s: DAY,
         per: LimitPer::All,
         max: VelocityLimit::Value { minor_units: Amount::new(250) },
@@ -61,7 +61,7 @@ fn an_amount_has_no_value_without_a_current_price() {
 #[test]
 fn a_scope_applies_only_if_all_its_sets_match() {
     let input = TestTransfer::new();
-    let forbid = |scope| policy([scoped("x-forbid", scope, Demand::Forbid)]);
+    let forbid = |scope| policy([scoped("x-forbid", scope, RuleEffect::Forbid)]);
     let fits: [Scope; 7] = [
         Scope { assets: BTreeSet::from([LTC, ETH]), ..Scope::default() },
         Scope { wallets: BTreeSet::from([WalletId(id(3))]), ..Scope::default() },

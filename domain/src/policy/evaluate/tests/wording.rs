@@ -16,7 +16,7 @@ fn rules() -> Vec<PolicyRule> {
     ];
     let value = VelocityLimit::Value { minor_units: Amount::new(150) };
     let units = VelocityLimit::Amount { asset: LTC, units: Amount::new(150) };
-    let velocity = |per, max| Demand::Velocity(Velocity { window_s: DAY, per, max });
+    let velocity = |per, max| RuleEffect::Velocity(Velocity { window_s: DAY, per, max });
     let to_bank = Scope { destinations: BTreeSet::from([label("bank")]), ..Scope::default() };
     let over = Some(Threshold::Value { minor_units: Amount::new(150) });
     vec![
@@ -28,11 +28,11 @@ fn rules() -> Vec<PolicyRule> {
         rule("j-count", velocity(LimitPer::Client, VelocityLimit::Count { transfers: 2 })),
         rule("k-hours", Hours { days, from_minute: 480, to_minute: 1_080 }),
         rule("l-delay", Delay { seconds: 30 }),
-        rule("m-maker", Demand::MakerNotChecker),
+        rule("m-maker", RuleEffect::MakerNotChecker),
         rule("n-ceiling", ceiling(LTC, 150)),
         rule("o-cleared", cleared(3_600)),
-        scoped("p-own", to_bank, Demand::OwnWallets),
-        scoped("s-over", Scope { over, ..Scope::default() }, Demand::Forbid),
+        scoped("p-own", to_bank, RuleEffect::OwnWallets),
+        scoped("s-over", Scope { over, ..Scope::default() }, RuleEffect::Forbid),
     ]
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes, PersonId,
-    charter::{Machine, PeopleChange, Role},
+    charter::{ServiceAccount, PeopleChange, Role},
 };
 use strongroom_follower::AskError;
 
@@ -20,7 +20,7 @@ const ID: &str = "00000000-0000-4000-8000-0000000000b1";
 const SEED: u8 = 77;
 
 fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> PeopleChange {
-    PeopleChange::EnrolMachine(Machine {
+    PeopleChange::EnrolMachine(ServiceAccount {
         id: ID.parse::<PersonId>().unwrap(),
         key: Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()),
         roles: BTreeSet::from([Role::Initiator]),
@@ -125,7 +125,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let PeopleChange::EnrolMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
         unreachable!()
     };
-    let machine = Machine { roles: [Role::Compliance].into(), ..usual };
+    let machine = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
     home.agree(vec![PeopleChange::EnrolMachine(machine)]);
     let server = home.serve_for_machines("").await;
     let client = |seed| server.machine(ID.parse().unwrap(), seed);

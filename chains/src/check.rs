@@ -7,7 +7,7 @@
 //! cap. [`check_content`] verifies what the server reports in the log afterwards.
 
 use crate::{
-    Context, Decoded, Exclusion, Payment, SignedTx, SigningPayload, TransactionError,
+    WalletContext, DecodedTx, ConflictSet, Payment, SignedTx, SigningPayload, TransactionError,
     check_ownership, family, key_address, plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
@@ -30,21 +30,21 @@ use strongroom_domain::{
 pub struct TransferContext<'a> {
     pub attempts: &'a Attempts,
     /// The paying wallet.
-    pub wallet: Context<'a>,
+    pub wallet: WalletContext<'a>,
     /// The wallet of ours that must receive the payment, if one must.
-    pub receiver: Option<Context<'a>>,
+    pub receiver: Option<WalletContext<'a>>,
     /// The maximum fee of the current attempt if it is a cancellation.
     pub cancellation_cap: Amount,
 }
 
 /// The result of a successful [`check`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Checked {
+pub struct CheckedTx {
     /// The messages to sign, in the transaction's order.
     pub sign: Vec<SigningPayload>,
     /// What stops other attempts from taking effect too. A CPFP child counts with what its parent
     /// uses, because it can't confirm without its parent.
-    pub exclusion: Exclusion,
+    pub exclusion: ConflictSet,
 }
 
 impl<'a> TransferContext<'a> {
@@ -56,13 +56,13 @@ impl<'a> TransferContext<'a> {
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
             attempts,
-            wallet: Context::of(state, attempts.request.intent.wallet)?.paying(&attempts.request),
-            receiver: receiver.map(|wallet| Context::of(state, wallet)).transpose()?,
+            wallet: WalletContext::of(state, attempts.request.intent.wallet)?.paying(&attempts.request),
+            receiver: receiver.map(|wallet| WalletContext::of(state, wallet)).transpose()?,
             cancellation_cap: cancellation_cap(state, attempts),
         })
     }
 
-    fn decode(&self, attempt: &AttemptAuthorised) -> Result<Decoded, Refusal> {
+    fn decode(&self, attempt: &AttemptAuthorised) -> Result<DecodedTx, Refusal> {
         let family = family(self.wallet.holding.network).map_err(mismatch)?;
         family.decode(&self.wallet, &attempt.unsigned).map_err(mismatch)
     }
@@ -74,7 +74,7 @@ impl<'a> TransferContext<'a> {
     }
 
     /// What every attempt does that may have been signed, by its number.
-    pub fn decode_all(&self) -> Result<BTreeMap<u32, Decoded>, Refusal> {
+    pub fn decode_all(&self) -> Result<BTreeMap<u32, DecodedTx>, Refusal> {
         let attempts = all_attempts(self.attempts);
         attempts.map(|attempt| Ok((attempt.attempt, self.decode(attempt)?))).collect()
     }
@@ -82,8 +82,8 @@ impl<'a> TransferContext<'a> {
     /// When no further block can contain any of the attempts any more. `None` if one never expires.
     pub fn final_expiry(&self) -> Result<Option<Timestamp>, Refusal> {
         let mut decoded = self.decode_all()?.into_values();
-        let later_expiry = |latest_expiry: Timestamp, attempt: Decoded| {
-            Some(latest_expiry.max(Exclusion::from(attempt).final_expiry()?))
+        let later_expiry = |latest_expiry: Timestamp, attempt: DecodedTx| {
+            Some(latest_expiry.max(ConflictSet::from(attempt).final_expiry()?))
         };
         Ok(decoded.try_fold(Timestamp::EPOCH, later_expiry))
     }
@@ -122,7 +122,7 @@ impl<'a> TransferContext<'a> {
     }
 
     /// Checks that a transaction makes the approved payment and no other.
-    fn check_payment(&self, decoded: &Decoded, attempt: &AttemptAuthorised) -> Result<(), Refusal> {
+    fn check_payment(&self, decoded: &DecodedTx, attempt: &AttemptAuthorised) -> Result<(), Refusal> {
         let request = &self.attempts.request;
         // A move that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
         // wallet's change address, so nobody is paid.
@@ -156,7 +156,7 @@ impl<'a> TransferContext<'a> {
     /// Ignores attempts without complete signatures if transactions never expire: honest signers
     /// sign only those that spend exactly the reserved funds, and a transfer's reservation never
     /// changes. Where time must exclude them, the server could hide the signatures of one.
-    fn check_exclusive(&self, exclusion: &Exclusion, now: Timestamp) -> Result<(), Refusal> {
+    fn check_exclusive(&self, exclusion: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
         let signed = signed.map(|attempt| (&attempt.authorised, attempt.returns));
@@ -170,7 +170,7 @@ impl<'a> TransferContext<'a> {
                 Some(ReturnPurpose::Child { parent }) => self.parent(parent)?,
                 Some(ReturnPurpose::Cancellation) | None => other,
             };
-            let other_exclusion = Exclusion::from(self.decode(root)?);
+            let other_exclusion = ConflictSet::from(self.decode(root)?);
             exclusion.check_excludes(other.attempt, &other_exclusion, now)?;
         }
         Ok(())
@@ -219,7 +219,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         let tokens = authorised.tokens();
         let from = AddressPath::OWN;
         let context =
-            |(holding, key)| Context { holding, key, tokens, from, transfer: None, intent: None };
+            |(holding, key)| WalletContext { holding, key, tokens, from, transfer: None, intent: None };
         Self {
             attempts,
             wallet: context((authorised.holding(), authorised.key())).paying(&attempts.request),
@@ -230,7 +230,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
 }
 
 /// Checks that the current attempt does exactly what was approved. `now` is the reader's own clock.
-pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<Checked, Refusal> {
+pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx, Refusal> {
     let attempts = context.attempts;
     let holding = context.wallet.holding;
     let intent = &attempts.request.intent;
@@ -294,10 +294,10 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<Checked, R
         return Err(mismatch("it spends other funds than those reserved for this transfer"));
     }
     // At most one attempt may take effect, or the payee would be paid twice.
-    let exclusion = Exclusion { uses: takes.into_keys().collect(), expires: decoded.expires };
+    let exclusion = ConflictSet { uses: takes.into_keys().collect(), expires: decoded.expires };
     exclusion.check_expiry(now)?;
     context.check_exclusive(&exclusion, now)?;
-    Ok(Checked { sign: decoded.sign, exclusion })
+    Ok(CheckedTx { sign: decoded.sign, exclusion })
 }
 
 /// Checks the addresses, transactions and signatures in an entry, which the rules in `domain` can't read. `state` is
@@ -325,7 +325,7 @@ fn check_event(
     if let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
         (stream, event)
     {
-        let Context { holding, key, .. } = Context::of(state, id)?;
+        let WalletContext { holding, key, .. } = WalletContext::of(state, id)?;
         // A signer that was built without this family must say so, and not blame the address.
         family(holding.network).map_err(mismatch)?;
         let expected = key_address(key, holding.network, derived.path);

@@ -1,7 +1,7 @@
 //! Checks that at most one transaction of a transfer can take effect: each uses something that the
 //! earlier ones use too, such as a UTXO, or is signed after they have expired.
 
-use crate::Decoded;
+use crate::DecodedTx;
 use std::collections::BTreeSet;
 use strongroom_domain::{Refusal, ErrorCode, Timestamp, wallet::SingleUse};
 
@@ -14,20 +14,20 @@ const MAX_VALIDITY_S: u64 = 24 * 3_600;
 
 /// The things that a transaction uses, and its expiry. They show which other transactions it excludes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Exclusion {
+pub struct ConflictSet {
     /// Two transactions that share one of these exclude each other.
     pub uses: BTreeSet<SingleUse>,
     /// `None` if the transaction never expires.
     pub expires: Option<Timestamp>,
 }
 
-impl From<Decoded> for Exclusion {
-    fn from(Decoded { takes, expires, .. }: Decoded) -> Self {
+impl From<DecodedTx> for ConflictSet {
+    fn from(DecodedTx { takes, expires, .. }: DecodedTx) -> Self {
         Self { uses: takes.into_keys().collect(), expires }
     }
 }
 
-impl Exclusion {
+impl ConflictSet {
     /// The time after which no new block can contain the transaction. `None` if it never expires.
     pub fn final_expiry(&self) -> Option<Timestamp> {
         self.expires.map(|expires| expires.plus_seconds(EXPIRY_MARGIN_S))
@@ -80,16 +80,16 @@ mod tests {
 
     const SIGNED: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
 
-    fn exclusion(nonce: u64, valid_s: Option<u64>) -> Exclusion {
+    fn exclusion(nonce: u64, valid_s: Option<u64>) -> ConflictSet {
         let expires = valid_s.map(|seconds| SIGNED.plus_seconds(seconds));
-        Exclusion { uses: [SingleUse::Nonce(nonce)].into(), expires }
+        ConflictSet { uses: [SingleUse::Nonce(nonce)].into(), expires }
     }
 
     /// Attempts conflict if they share something, and an expiry counts after ten minutes.
     #[test]
     fn an_attempt_excludes_conflicting_and_long_expired_ones() {
         let next = exclusion(2, Some(9_000));
-        let after = |earlier: &Exclusion, seconds| {
+        let after = |earlier: &ConflictSet, seconds| {
             let result = next.check_excludes(1, earlier, SIGNED.plus_seconds(seconds));
             result.map_err(|refusal| refusal.rule)
         };

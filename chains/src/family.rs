@@ -2,11 +2,11 @@
 //! exist.
 //!
 //! The server calls [`Planner::plan`] for a payment. Each signer reads the result with
-//! [`Family::decode`], and compares its effects with what people approved. Then
-//! [`Family::assemble`] adds the signatures.
+//! [`ChainFamily::decode`], and compares its effects with what people approved. Then
+//! [`ChainFamily::assemble`] adds the signatures.
 
 use crate::{
-    AddressError, KeyAddressError, KeyError, Messages, Payable, Payee, Planner, SigningPayload,
+    AddressError, KeyAddressError, KeyError, MessageScheme, Payable, Payee, Planner, SigningPayload,
     bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at, ethereum::Ethereum, hd::point_at,
     key_address, lightning::Lightning, solana::Solana, tron::Tron,
 };
@@ -21,7 +21,7 @@ use strongroom_domain::{
 };
 
 /// A chain family: networks with the same formats.
-pub trait Family: Messages {
+pub trait ChainFamily: MessageScheme {
     /// The namespace in its networks' CAIP-2 ids, such as `bip122`.
     fn namespace(&self) -> &'static str;
 
@@ -79,9 +79,9 @@ pub trait Family: Messages {
     /// Reads an unsigned transaction of this wallet. Refuses everything that Strongroom would not
     /// have written: unknown fields, second encodings, other versions, contract calls that don't
     /// pay a token.
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError>;
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError>;
 
-    /// Adds the signatures of the wallet's key, in the order of [`Decoded::sign`], after verifying
+    /// Adds the signatures of the wallet's key, in the order of [`DecodedTx::sign`], after verifying
     /// each. Use [`crate::bitcoin::multisig`] for cosigners' signatures.
     fn assemble(
         &self,
@@ -115,7 +115,7 @@ pub trait Family: Messages {
     }
 
     /// The change in a signed transaction that was checked before.
-    fn change(&self, _context: &Context<'_>, _raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(&self, _context: &WalletContext<'_>, _raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         Ok(Vec::new())
     }
 
@@ -137,7 +137,7 @@ pub trait Family: Messages {
     }
 }
 
-pub static FAMILIES: &[&dyn Family] = &[
+pub static FAMILIES: &[&dyn ChainFamily] = &[
     &Bitcoin,
     &Ethereum,
     &Solana,
@@ -148,7 +148,7 @@ pub static FAMILIES: &[&dyn Family] = &[
     &Lightning,
 ];
 
-pub fn family(network: Network) -> Result<&'static dyn Family, TransactionError> {
+pub fn family(network: Network) -> Result<&'static dyn ChainFamily, TransactionError> {
     let namespace = network.namespace();
     let family = FAMILIES.iter().find(|family| family.namespace() == namespace);
     family.copied().ok_or_else(|| unsupported(network))
@@ -213,7 +213,7 @@ impl Sender<'_> {
 
 /// A wallet, as the log has it. What a transaction claims about its own wallet is ignored.
 #[derive(Clone, Copy, Debug)]
-pub struct Context<'a> {
+pub struct WalletContext<'a> {
     pub holding: &'a ActiveWallet,
     pub key: &'a ActiveKey,
     /// The tokens that the current policy allows.
@@ -226,7 +226,7 @@ pub struct Context<'a> {
     pub intent: Option<&'a Intent>,
 }
 
-impl<'a> Context<'a> {
+impl<'a> WalletContext<'a> {
     /// Looks up a wallet that pays from its own address. Accepts a quarantined key, because the log
     /// may contain its earlier signatures.
     pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
@@ -264,7 +264,7 @@ impl<'a> Context<'a> {
 
 /// The effects of an unsigned transaction, and the messages to sign for it.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Decoded {
+pub struct DecodedTx {
     /// All payments, without change. Empty for a cancellation.
     pub payments: Vec<Payment>,
     /// The maximum fee, in base units of the native asset.

@@ -5,7 +5,7 @@ use crate::{
     KeyError,
     bitcoin::{
         Chain,
-        multisig::{Places, PlacesError},
+        multisig::{CosignerSet, CosignerSetError},
     },
     family,
     hd::NoKey,
@@ -23,7 +23,7 @@ pub enum KeyAddressError {
     Key(#[from] KeyError),
     /// The cosigners' public keys don't form a wallet.
     #[error(transparent)]
-    Places(#[from] PlacesError),
+    Places(#[from] CosignerSetError),
     #[error(
         "a multisig key has no address at {path} on {network}: only Bitcoin and Litecoin have multisig"
     )]
@@ -44,7 +44,7 @@ pub fn key_address(
         KeyScheme::Cosigners => {
             let no_multisig = KeyAddressError::NoMultisig { network, path };
             let Ok(chain) = Chain::of(network) else { return Err(no_multisig) };
-            let places = Places::of_key(active)?;
+            let places = CosignerSet::of_key(active)?;
             places.descriptor.address(chain, path).ok_or(no_multisig)
         }
     }

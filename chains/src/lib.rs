@@ -26,8 +26,8 @@
 //! # Where to start
 //!
 //! - [`parse_address`] and [`address_of`]: addresses, from text or from a key
-//! - [`Family`]: what each chain family can do. [`FAMILIES`] lists them
-//! - [`Payer`], [`Quote`] and [`Planned`]: how a transaction is planned
+//! - [`ChainFamily`]: what each chain family can do. [`FAMILIES`] lists them
+//! - [`Payer`], [`TxParams`] and [`PlannedTx`]: how a transaction is planned
 //! - [`check()`]: decides whether a transaction may be signed
 //! - [`admit`] and [`accept`]: decide whether an entry may be in the log
 //! - [`bitcoin`], [`ethereum`] and the other families: their formats
@@ -69,18 +69,18 @@ pub use address::{
     AddressError, KeyError, Payable, address_of, least_payment, parse_address,
     parse_listed_address, parse_token, payable,
 };
-pub use check::{Checked, TransferContext, check, check_content};
+pub use check::{CheckedTx, TransferContext, check, check_content};
 pub use entry::{InvalidEntry, LogVerifier, accept, admit};
-pub use exclusion::Exclusion;
+pub use exclusion::ConflictSet;
 pub use family::{
-    Context, Decoded, FAMILIES, Family, Payment, Sender, SignedTx, TransactionError, family,
+    WalletContext, DecodedTx, FAMILIES, ChainFamily, Payment, Sender, SignedTx, TransactionError, family,
     planner,
 };
 pub use key_address::{KeyAddressError, address_at, key_address};
-pub use message::{Message, Messages, check_ownership, messages};
+pub use message::{Message, MessageScheme, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
-pub use plan::{Estimate, Payer, PlanError, Planned, Planner, Quote, Stuck};
+pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, TxParams, StuckTransfer};
 pub use policy::{PolicyAddressError, canonicalise};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;
-pub use token::{TokenPublic, TokenPublicError};
+pub use token::{DevicePublicKey, TokenPublicError};

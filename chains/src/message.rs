@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 /// The form of a family's signed messages.
-pub trait Messages: Sync {
+pub trait MessageScheme: Sync {
     /// The message that the key of the wallet's address signs for a text. It is never the hash of a
     /// transaction.
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError>;
@@ -82,7 +82,7 @@ pub fn check_ownership(answered: &Answered) -> Result<(), Refusal> {
 }
 
 /// The form of signed messages on a network.
-pub fn messages(network: Network) -> Result<&'static dyn Messages, TransactionError> {
+pub fn messages(network: Network) -> Result<&'static dyn MessageScheme, TransactionError> {
     Ok(family(network)?)
 }
 

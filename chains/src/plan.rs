@@ -1,7 +1,7 @@
 //! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
 //! and the earlier attempts. `plan.rs` in each family's folder does the planning.
 
-use crate::{Context, Family, TransactionError};
+use crate::{WalletContext, ChainFamily, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
@@ -13,7 +13,7 @@ use strongroom_domain::{
 };
 
 /// The planning of a family's transactions. Only the server uses it.
-pub trait Planner: Family {
+pub trait Planner: ChainFamily {
     /// Plans the first attempt of an approved payment or sweep. Returns also what the log must
     /// reserve for it. For multisig wallets use [`crate::bitcoin::multisig::Selected`].
     fn plan(
@@ -21,17 +21,17 @@ pub trait Planner: Family {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &Quote,
-    ) -> Result<(Planned, Spends), PlanError>;
+        quote: &TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError>;
 
     /// Plans an attempt that excludes the earlier ones, or a child that pays for one of them
     /// (CPFP).
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &Quote,
-    ) -> Result<Planned, PlanError>;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &TxParams,
+    ) -> Result<PlannedTx, PlanError>;
 
     /// Checks what `Policy::check` can't know about a function that somebody proposes, such as the checksums of its
     /// addresses.
@@ -45,16 +45,16 @@ pub trait Planner: Family {
 
     /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
     /// networks without a market, and where transactions expire so soon that the next one offers more.
-    fn is_outbid(&self, _network: Network, _unsigned: &Bytes, _quote: &Quote) -> Option<bool> {
+    fn is_outbid(&self, _network: Network, _unsigned: &Bytes, _quote: &TxParams) -> Option<bool> {
         Some(false)
     }
 
     /// The current fee of a sweep with this number of inputs. `None` on overflow.
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &Quote) -> Option<Amount>;
+    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &TxParams) -> Option<Amount>;
 
     /// An estimate of the current fee of a token's sweep, without asking the token's contract.
     /// `None` on overflow, and if the network has no tokens.
-    fn token_sweep_fee(&self, _quote: &Quote) -> Option<Amount> {
+    fn token_sweep_fee(&self, _quote: &TxParams) -> Option<Amount> {
         None
     }
 
@@ -67,10 +67,10 @@ pub trait Planner: Family {
 /// A network's current fees, as its node reports them. Contains JSON that only the network's family
 /// reads. A lying node can't do harm, because signers check the transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Quote(Result<String, String>);
+pub struct TxParams(Result<String, String>);
 
-impl Quote {
-    /// `fees` is the family's own struct `Quote`. If it can't be serialised, each plan fails with the reason.
+impl TxParams {
+    /// `fees` is the family's own struct `TxParams`. If it can't be serialised, each plan fails with the reason.
     pub fn new(fees: &impl Serialize) -> Self {
         Self(serde_json::to_string(fees).map_err(|error| error.to_string()))
     }
@@ -223,7 +223,7 @@ impl<'a> Utxos<'a> {
 
 /// A transfer whose transactions don't confirm, and the kind and fee of its next attempt.
 #[derive(Clone, Copy, Debug)]
-pub struct Stuck<'a> {
+pub struct StuckTransfer<'a> {
     pub attempts: &'a Attempts,
     /// `None` if the next attempt makes the same payment with a higher fee.
     pub returns: Option<ReturnPurpose>,
@@ -231,7 +231,7 @@ pub struct Stuck<'a> {
     pub cap: Amount,
 }
 
-impl<'a> Stuck<'a> {
+impl<'a> StuckTransfer<'a> {
     /// Whether a higher fee makes the payment smaller, and not the change.
     pub(crate) fn pays_less(&self) -> bool {
         let request = &self.attempts.request;
@@ -239,7 +239,7 @@ impl<'a> Stuck<'a> {
     }
 
     /// The UTXOs that every attempt of the transfer spends.
-    pub(crate) fn reserved(&self, context: &Context<'_>) -> Result<Vec<Utxo>, PlanError> {
+    pub(crate) fn reserved(&self, context: &WalletContext<'_>) -> Result<Vec<Utxo>, PlanError> {
         let transfer = self.attempts.request.intent.transfer;
         let reserved = context.holding.funds.coins()?.reserved.get(&transfer);
         Ok(reserved.into_iter().flat_map(|coins| coins.values().cloned()).collect())
@@ -276,7 +276,7 @@ impl<'a> Stuck<'a> {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Planned {
+pub struct PlannedTx {
     pub unsigned: Bytes,
     /// The maximum fee.
     pub fee: Amount,
@@ -341,12 +341,12 @@ pub(crate) fn all_attempts(attempts: &Attempts) -> impl Iterator<Item = &Attempt
 
 #[cfg(test)]
 mod tests {
-    use super::Quote;
+    use super::TxParams;
     use std::collections::BTreeMap;
 
     #[test]
     fn fees_that_cannot_be_serialised_keep_the_reason() {
-        let quote = Quote::new(&BTreeMap::from([([1_u8], 1_u8)]));
+        let quote = TxParams::new(&BTreeMap::from([([1_u8], 1_u8)]));
         let error = quote.read::<u8>().unwrap_err();
         assert!(error.to_string().contains("key must be a string"), "{error}");
     }

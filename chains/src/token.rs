@@ -24,7 +24,7 @@ const RSA_SUFFIX: [u8; 5] = [0x02, 0x03, 0x01, 0x00, 0x01];
 const F4: [u8; 3] = [0x01, 0x00, 0x01];
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum TokenPublic {
+pub enum DevicePublicKey {
     /// SEC 1, compressed.
     Secp256k1([u8; 33]),
     /// SEC 1, compressed.
@@ -41,7 +41,7 @@ pub struct TokenPublicError {
     pub protocol: Protocol,
 }
 
-impl TokenPublic {
+impl DevicePublicKey {
     /// Reads the form in the log, as [`Protocol::is_public_key`] describes it. Checks that a point
     /// is on its curve.
     pub fn parse(protocol: Protocol, bytes: &Bytes) -> Result<Self, TokenPublicError> {

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use strongroom_chains::Quote;
+use strongroom_chains::TxParams;
 use strongroom_domain::{Address, Network, deposit::BlockRef};
 use strongroom_rpc::ChainNode;
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ pub struct ChainNodes {
     /// have no batches.
     pub batch_delays: BTreeMap<Network, Duration>,
     /// The last fees, and when the node returned them.
-    quotes: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, Quote)>>>,
+    quotes: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, TxParams)>>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,
     /// How many blocks were skipped at first and read later. See [`ChainNodes::late_blocks`].
     late_block_counts: BTreeMap<Network, tokio::sync::Mutex<u64>>,
@@ -67,7 +67,7 @@ impl ChainNodes {
 
     /// Returns what transactions cost now. Reuses the node's answer for a while, because many jobs ask at
     /// once.
-    pub(crate) async fn quote(&self, network: Network) -> Result<Quote, StepError> {
+    pub(crate) async fn quote(&self, network: Network) -> Result<TxParams, StepError> {
         let node = self.nodes.get(&network).zip(self.quotes.get(&network));
         let (node, last) = node.ok_or_else(|| no_node(network))?;
         let mut last = last.lock().await;

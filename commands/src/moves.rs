@@ -16,7 +16,7 @@ use crate::{
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_coins, max_coins};
 use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use strongroom_chains::{Estimate, Quote, key_address, planner};
+use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, FeeBudget, Command, Intent, MoveLimits, Network,
     Refusal, ErrorCode, State, Stream, Timestamp, Tokens, TransferId, WalletId,
@@ -139,7 +139,7 @@ impl Moves {
         wallet: WalletId,
         transfer: TransferId,
         memory: &Memory,
-        quote: Option<&Quote>,
+        quote: Option<&TxParams>,
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
         let fee = |asset: Asset, key: &ActiveKey, inputs| {
@@ -488,7 +488,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
 /// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
 /// nobody's deposit.
 fn own_path(network: Network) -> AddressPath {
-    let change = planner(network).ok().and_then(strongroom_chains::Family::change_path);
+    let change = planner(network).ok().and_then(strongroom_chains::ChainFamily::change_path);
     change.unwrap_or(AddressPath::OWN)
 }
 

@@ -4,11 +4,11 @@
 use crate::finding::{Fault, Finding};
 use std::fmt::Display;
 use strongroom_chains::{
-    Context, KeyAddressError, TransferContext,
+    WalletContext, KeyAddressError, TransferContext,
     backup::{CommitmentError, check_commitment},
     bitcoin::{
         Chain,
-        multisig::{Partial, Places, PlacesError, UnsignedTx},
+        multisig::{PartialSignatures, CosignerSet, CosignerSetError, UnsignedTx},
     },
     family,
     spend_proof::{SpendProofError, check_proven, verify_cosigner},
@@ -34,7 +34,7 @@ enum EventError {
     #[error("the transaction of attempt {attempt}: {reason}")]
     Attempt { attempt: u32, reason: String },
     #[error("the cosigners of the key: {0}")]
-    Places(#[from] PlacesError),
+    Places(#[from] CosignerSetError),
     #[error("the signature of cosigner {place} for attempt {attempt} is invalid")]
     Partial { attempt: u32, place: u16 },
 }
@@ -100,8 +100,8 @@ pub(crate) fn signatures(
 }
 
 /// Also accepts a quarantined key, because it may have signed before.
-fn wallet(state: &State, id: WalletId) -> Result<Context<'_>, EventError> {
-    Context::of(state, id).map_err(|_| EventError::Unknown)
+fn wallet(state: &State, id: WalletId) -> Result<WalletContext<'_>, EventError> {
+    WalletContext::of(state, id).map_err(|_| EventError::Unknown)
 }
 
 fn check_cosigner_proof(
@@ -113,7 +113,7 @@ fn check_cosigner_proof(
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
     let log = state.charter.in_force().map_err(|_| EventError::Unknown)?.log;
     let text = statement::spend_proof(log, id, proven.epoch, active.proven_as());
-    let places = Places::of_key(active).map_err(KeyAddressError::from)?;
+    let places = CosignerSet::of_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
     let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
     let descriptor = &places.descriptor;
@@ -158,12 +158,12 @@ fn check_partial_signature(
     let Ok(chain) = Chain::of(wallet.holding.network) else { return Err(wrong) };
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
-    let places = Places::of_key(wallet.key)?;
+    let places = CosignerSet::of_key(wallet.key)?;
     let place = usize::from(partial.place).checked_sub(1);
     let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
     let (Some(place), Some(signatures)) = (place, signatures) else { return Err(wrong) };
     if *unsigned.descriptor() != places.descriptor {
         return Err(wrong);
     }
-    unsigned.check_partial(&Partial { place, signatures }).map_err(|_| wrong)
+    unsigned.check_partial(&PartialSignatures { place, signatures }).map_err(|_| wrong)
 }

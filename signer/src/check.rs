@@ -2,7 +2,7 @@
 //! does.
 
 use strongroom_chains::{
-    self as chains, Exclusion, Sender, SignedTx, SigningPayload, TransactionError, TransferContext,
+    self as chains, ConflictSet, Sender, SignedTx, SigningPayload, TransactionError, TransferContext,
 };
 use strongroom_domain::{
     AddressPath, Bytes, KeyId, Network, Refusal, ErrorCode, SignerId, Timestamp, TransferId,
@@ -29,7 +29,7 @@ pub struct Checked {
     /// The messages that this signer signs.
     pub payloads: Vec<SigningPayload>,
     /// Shows which other attempts can't take effect together with this one.
-    pub exclusion: Exclusion,
+    pub exclusion: ConflictSet,
     /// Whether the attempt is a cancellation.
     pub cancels: bool,
 }
@@ -44,7 +44,7 @@ pub fn check(
     if !attempt.signers.contains(&me) {
         return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
     }
-    let chains::Checked { sign, exclusion } =
+    let chains::CheckedTx { sign, exclusion } =
         chains::check(&TransferContext::from(authorised), now)?;
     let request = &authorised.attempts().request;
     Ok(Checked {

@@ -11,7 +11,7 @@ use bitcoin::{
     secp256k1::{Message, SignOnly},
 };
 use strongroom_chains::{
-    bitcoin::multisig::{Descriptor, KeyExpression, Partial, Shape, UnsignedTx},
+    bitcoin::multisig::{Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx},
     spend_proof,
 };
 use strongroom_domain::Branch;
@@ -113,7 +113,7 @@ impl Cosigner {
     }
 
     /// Signs each input with the child key of its address. The caller has checked the transaction.
-    pub fn sign(&self, unsigned: &UnsignedTx) -> Result<Partial, CosignerError> {
+    pub fn sign(&self, unsigned: &UnsignedTx) -> Result<PartialSignatures, CosignerError> {
         let (place, origin) = self.place(unsigned.descriptor())?;
         let account = self.derive(&origin)?;
         let mut signatures = Vec::new();
@@ -129,7 +129,7 @@ impl Cosigner {
             }
             signatures.push(self.sign_digest(&key, unsigned.descriptor().shape(), payload.digest));
         }
-        Ok(Partial { place, signatures })
+        Ok(PartialSignatures { place, signatures })
     }
 
     /// Signs a spend proof, with a child key that no address uses.
@@ -150,13 +150,13 @@ impl Cosigner {
         master.0.derive_priv(&self.curve, path).map(WipedKey)
     }
 
-    fn sign_digest(&self, key: &WipedKey, shape: Shape, digest: [u8; 32]) -> [u8; 64] {
+    fn sign_digest(&self, key: &WipedKey, shape: ScriptType, digest: [u8; 32]) -> [u8; 64] {
         let secret = &key.0.private_key;
         let message = Message::from_digest(digest);
         match shape {
             // Deterministic nonces (RFC 6979). The library makes s low.
-            Shape::P2wsh => self.curve.sign_ecdsa(&message, secret).serialize_compact(),
-            Shape::P2tr => {
+            ScriptType::P2wsh => self.curve.sign_ecdsa(&message, secret).serialize_compact(),
+            ScriptType::P2tr => {
                 let mut pair = Keypair::from_secret_key(&self.curve, secret);
                 let signature = self.curve.sign_schnorr(&message, &pair).serialize();
                 pair.non_secure_erase();

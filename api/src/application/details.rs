@@ -3,7 +3,7 @@
 //! also has *details*, for example a transfer's attempts.
 
 use serde_json::{Value, json};
-use strongroom_chains::{Context, Decoded, Payment, family, hd::describe_path};
+use strongroom_chains::{WalletContext, DecodedTx, Payment, family, hd::describe_path};
 use strongroom_commands::{
     allowances::Allowances,
     ceremony::Ceremonies,
@@ -329,7 +329,7 @@ const EFFECT: Added = Added {
         let effect = application
             .bus()
             .read(|state| decode_attempt(state, transfer, key, &unsigned, call.as_ref()));
-        let Some(Decoded { payments, cost, .. }) = effect else { return Ok(Value::Null) };
+        let Some(DecodedTx { payments, cost, .. }) = effect else { return Ok(Value::Null) };
         let payments = payments.iter().map(|Payment { asset, to, amount, .. }| json!({ "asset": asset, "to": to, "amount": amount }));
         Ok(json!({ "payments": payments.collect::<Value>(), "cost": cost }))
     },
@@ -379,13 +379,13 @@ fn decode_attempt(
     key: KeyId,
     unsigned: &Bytes,
     call: Option<&Intent>,
-) -> Option<Decoded> {
+) -> Option<DecodedTx> {
     let wallet = state.keys.get(&key)?.existing().ok()?.wallet?;
-    let context = Context::of(state, wallet).ok()?;
+    let context = WalletContext::of(state, wallet).ok()?;
     // Once a transfer is confirmed or closed, the state has only its id, and not what was requested.
     let request = state.transfers.get(&transfer).and_then(Transfer::request);
     let context = request
-        .map_or(Context { transfer: Some(transfer), intent: call, ..context }, |request| {
+        .map_or(WalletContext { transfer: Some(transfer), intent: call, ..context }, |request| {
             context.paying(request)
         });
     family(context.holding.network).ok()?.decode(&context, unsigned).ok()

@@ -10,7 +10,7 @@ use strongroom_chains::{
     backup::check_commitment,
     bitcoin::{
         Chain,
-        multisig::{KeyExpression, Places, PlacesError, Shape, shape_of},
+        multisig::{KeyExpression, CosignerSet, CosignerSetError, ScriptType, shape_of},
     },
     spend_proof::verify_cosigner,
 };
@@ -150,7 +150,7 @@ impl Application {
             networks.filter_map(|network| Chain::of(*network).ok()).collect()
         });
         // Other keys have no shape. The command refuses cosigners of them, so any shape will do here.
-        let shape = shape_of(protocol).unwrap_or(Shape::P2wsh);
+        let shape = shape_of(protocol).unwrap_or(ScriptType::P2wsh);
         let cosigners = cosigners.into_iter().map(|NewCosigner { name, key }| {
             match KeyExpression::import(&key, shape, &networks) {
                 Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
@@ -252,7 +252,7 @@ struct ProveCosigner {
 /// A multisig key, and the text that its cosigners sign.
 struct KeyToProve {
     active: ActiveKey,
-    places: Places,
+    places: CosignerSet,
     statement: String,
 }
 
@@ -329,14 +329,14 @@ impl Application {
 
 /// Other keys have no cosigners, which is the caller's mistake. If the log's descriptor doesn't match its
 /// cosigners, the log is corrupt.
-fn places_of(active: &ActiveKey) -> Result<Places, Failure> {
-    Places::of_key(active).map_err(|error| match error {
-        PlacesError::Protocol { .. } => Failure::Malformed(error.to_string()),
-        PlacesError::Signer { .. }
-        | PlacesError::Cosigner { .. }
-        | PlacesError::NotCanonical { .. }
-        | PlacesError::Descriptor(_)
-        | PlacesError::WrongDescriptor => {
+fn places_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
+    CosignerSet::of_key(active).map_err(|error| match error {
+        CosignerSetError::Protocol { .. } => Failure::Malformed(error.to_string()),
+        CosignerSetError::Signer { .. }
+        | CosignerSetError::Cosigner { .. }
+        | CosignerSetError::NotCanonical { .. }
+        | CosignerSetError::Descriptor(_)
+        | CosignerSetError::WrongDescriptor => {
             Failure::Corrupt(format!("the key {} in the log is damaged: {error}", active.plan.key))
         }
     })

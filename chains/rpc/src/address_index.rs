@@ -1,7 +1,7 @@
 //! The deposit addresses of one network and their accounts. Change addresses are not among them,
 //! because a payment to one is nobody's deposit.
 
-use crate::{Arrival, Block, ChainNode, NodeError, ReadState};
+use crate::{IncomingPayment, ScannedBlock, ChainNode, NodeError, ReadState};
 use std::collections::{BTreeMap, HashMap};
 use strongroom_domain::{
     AccountId, Address, Network, State, WalletId, credited_account,
@@ -54,7 +54,7 @@ impl AddressIndex {
         log: &impl ReadState,
         node: &dyn ChainNode,
         height: u64,
-    ) -> Result<Option<Block>, NodeError> {
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let mut is_fresh = false;
         let mut is_ours = |address: &Address| {
             // One refresh is enough: an address that is paid in this block was given out before the node returned it.
@@ -72,10 +72,10 @@ impl AddressIndex {
     pub fn deposit(
         &self,
         state: &State,
-        arrival: &Arrival,
+        arrival: &IncomingPayment,
         block: &BlockRef,
     ) -> Option<DepositSeen> {
-        let Arrival { to, asset, amount, origin, place, senders } = arrival;
+        let IncomingPayment { to, asset, amount, origin, place, senders } = arrival;
         let owner = self.owners.get(to)?;
         Some(DepositSeen {
             wallet: owner.wallet,

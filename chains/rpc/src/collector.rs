@@ -1,6 +1,6 @@
 //! Collects the payments to our addresses while a client reads a block.
 
-use crate::{Arrival, Block, IsOurs};
+use crate::{IncomingPayment, ScannedBlock, IsOurs};
 use std::collections::BTreeSet;
 use strongroom_chains::Payment;
 use strongroom_domain::{
@@ -12,7 +12,7 @@ pub(crate) struct PaymentCollector<'a> {
     pub(crate) network: Network,
     pub(crate) tokens: &'a Tokens,
     pub(crate) is_ours: IsOurs<'a>,
-    pub(crate) arrivals: Vec<Arrival>,
+    pub(crate) arrivals: Vec<IncomingPayment>,
     /// Contracts that logged a payment to us in a token that nobody has admitted.
     pub(crate) ignored: BTreeSet<Address>,
 }
@@ -22,13 +22,13 @@ impl<'a> PaymentCollector<'a> {
         Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
     }
 
-    /// Adds a payment to one of our addresses. `place` and `senders` as in [`Arrival`].
+    /// Adds a payment to one of our addresses. `place` and `senders` as in [`IncomingPayment`].
     pub(crate) fn add(&mut self, paid: Payment, place: String, senders: Option<BTreeSet<Address>>) {
         let Payment { asset, to, amount } = paid;
-        self.arrivals.push(Arrival { to, asset, amount, origin: DepositOrigin::Payment, place, senders });
+        self.arrivals.push(IncomingPayment { to, asset, amount, origin: DepositOrigin::Payment, place, senders });
     }
 
-    pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> Block {
-        Block { at, previous, arrivals: self.arrivals, ignored: self.ignored }
+    pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> ScannedBlock {
+        ScannedBlock { at, previous, arrivals: self.arrivals, ignored: self.ignored }
     }
 }

@@ -61,8 +61,8 @@ pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
 pub use lightning::LightningNode;
 pub use port::{
-    Answer, Arrival, Block, ChainNode, Delay, Held, Holdings, Inclusion, IsOurs, Items, Liquidity,
-    Rejection, RejectionReason, ScanScope, Submission, TransactionStatus,
+    NodeFuture, IncomingPayment, ScannedBlock, ChainNode, PendingReason, OnChainBalance, OnChainBalances, Inclusion, IsOurs, NftCandidates, Liquidity,
+    BroadcastRejection, RejectionReason, ScanScope, BroadcastOutcome, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;

@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     pin::Pin,
 };
-use strongroom_chains::{Estimate, Payment, Quote, SignedTx};
+use strongroom_chains::{Estimate, Payment, TxParams, SignedTx};
 use strongroom_domain::{
     Address, Amount, Asset, BlockHash, Bytes, Intent, PaymentRequest, Spends, AssetAmounts, Timestamp,
     Token, Tokens, Txid,
@@ -15,14 +15,14 @@ use strongroom_domain::{
 };
 
 /// Boxed, so that [`ChainNode`] can be used as a trait object.
-pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, NodeError>> + Send + 'a>>;
+pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, NodeError>> + Send + 'a>>;
 
 /// A function that tells whether an address is ours. It is called only after the block has been read, because we know
 /// an address before anybody can pay to it.
 pub type IsOurs<'a> = &'a mut (dyn FnMut(&Address) -> bool + Send);
 
 /// The items of collections that may be at each address, because no node can list them.
-pub type Items = BTreeMap<Address, BTreeSet<Asset>>;
+pub type NftCandidates = BTreeMap<Address, BTreeSet<Asset>>;
 
 /// A node of any chain family. Signers don't trust it.
 ///
@@ -31,18 +31,18 @@ pub type Items = BTreeMap<Address, BTreeSet<Asset>>;
 /// same text form as in the log.
 pub trait ChainNode: Any + Send + Sync {
     /// The last block of the best chain.
-    fn tip(&self) -> Answer<'_, BlockRef>;
+    fn tip(&self) -> NodeFuture<'_, BlockRef>;
 
     /// The hash of the block at this height of the best chain. `None` above the tip. If the hash
     /// has changed since an earlier call, there was a reorganisation.
     ///
     /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
     /// skip a block that [`ChainNode::block`] can't read.
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>>;
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>>;
 
     /// Like [`ChainNode::block_hash`], but if the node can't even return this block's header, takes the parent hash
     /// of the next block. Returns the original error if that block isn't available either.
-    fn resolve_block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn resolve_block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move {
             let error = match self.block_hash(height).await {
                 Ok(hash) => return Ok(hash),
@@ -61,24 +61,24 @@ pub trait ChainNode: Any + Send + Sync {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>>;
+    ) -> NodeFuture<'a, Option<ScannedBlock>>;
 
     /// The time of the newest block that can't be replaced any more. A transaction that expired before it can't get
     /// into a block. `None` on networks where something else than time excludes a payment.
-    fn final_time(&self) -> Answer<'_, Option<Timestamp>> {
+    fn final_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
         Box::pin(async { Ok(None) })
     }
 
     /// The current fees for a confirmation within this number of blocks.
-    fn quote(&self, within: u16) -> Answer<'_, Quote>;
+    fn quote(&self, within: u16) -> NodeFuture<'_, TxParams>;
 
     /// Whether an account has code that runs when it is paid.
-    fn has_code<'a>(&'a self, _account: &'a Address) -> Answer<'a, bool> {
+    fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(async { Ok(false) })
     }
 
     /// Why wallets can't hold a token, although its contract is there.
-    fn why_unsupported<'a>(&'a self, _token: &'a Token) -> Answer<'a, Option<&'static str>> {
+    fn why_unsupported<'a>(&'a self, _token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -88,7 +88,7 @@ pub trait ChainNode: Any + Send + Sync {
         _from: &'a Address,
         _payment: &'a Payment,
         _tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
     }
 
@@ -98,7 +98,7 @@ pub trait ChainNode: Any + Send + Sync {
         _caller: &'a Address,
         _intent: &'a Intent,
         _tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(async { Ok(Estimate::Fails { reason: "this network has no calls".to_owned() }) })
     }
 
@@ -110,13 +110,13 @@ pub trait ChainNode: Any + Send + Sync {
         _id: &'a Txid,
         _block: &'a BlockRef,
         _tokens: &'a Tokens,
-    ) -> Answer<'a, Option<AssetAmounts>> {
+    ) -> NodeFuture<'a, Option<AssetAmounts>> {
         Box::pin(async { Ok(None) })
     }
 
     /// Runs a transaction that nobody has signed yet, for networks where [`Self::estimate`] can't tell whether it
     /// would succeed.
-    fn simulate<'a>(&'a self, _unsigned: &'a Bytes) -> Answer<'a, Estimate> {
+    fn simulate<'a>(&'a self, _unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {
         Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
     }
 
@@ -126,15 +126,15 @@ pub trait ChainNode: Any + Send + Sync {
     /// used.
     ///
     /// After a crash or a lost answer the node may already have the transaction. Submit it again.
-    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> Answer<'a, Submission>;
+    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome>;
 
     /// The status of a transaction. `since` is the height of the tip when the transaction was first
     /// submitted or seen, or a lower one. On Bitcoin nodes without a transaction index, blocks are
     /// searched from the tip down to 100 blocks below `since`.
-    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> Answer<'a, TransactionStatus>;
+    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus>;
 
     /// What a transaction in the memory pool waits for, if that isn't a block.
-    fn waits_for<'a>(&'a self, _id: &'a Txid) -> Answer<'a, Option<Delay>> {
+    fn waits_for<'a>(&'a self, _id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -144,13 +144,13 @@ pub trait ChainNode: Any + Send + Sync {
         &'a self,
         _to: &'a Address,
         _amount: Amount,
-    ) -> Answer<'a, Option<PaymentRequest>> {
+    ) -> NodeFuture<'a, Option<PaymentRequest>> {
         Box::pin(async { Ok(None) })
     }
 
     /// The confirmed transaction that spent an output, or created an account. Only for networks where
     /// signatures change a transaction's id; others return `None`. `since` as in [`Self::status`].
-    fn spender<'a>(&'a self, _used: &'a SingleUse, _since: u64) -> Answer<'a, Option<Bytes>> {
+    fn spender<'a>(&'a self, _used: &'a SingleUse, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -161,27 +161,27 @@ pub trait ChainNode: Any + Send + Sync {
         _from: &'a Address,
         _spends: &'a Spends,
         _height: u64,
-    ) -> Answer<'a, Option<String>> {
+    ) -> NodeFuture<'a, Option<String>> {
         Box::pin(async { Ok(None) })
     }
 
     /// The amounts that our own node can pay and receive now. `None` for a node that has no money of ours.
-    fn liquidity(&self) -> Answer<'_, Option<Liquidity>> {
+    fn liquidity(&self) -> NodeFuture<'_, Option<Liquidity>> {
         Box::pin(async { Ok(None) })
     }
 
     /// The balances or UTXOs in this scope. `None` while the node is busy with another such call. Can take hours.
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>>;
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>>;
 
     /// Which of these UTXOs are unspent now, for a node that can't find them by their addresses, as btcd.
     /// `None` from all other nodes, because [`Self::holdings`] finds more.
-    fn look_up<'a>(&'a self, _coins: &'a [OutPoint]) -> Answer<'a, Option<Holdings>> {
+    fn look_up<'a>(&'a self, _coins: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(async { Ok(None) })
     }
 
     /// Progress of [`Self::holdings`] or [`Self::look_up`] in per cent. `None` only if the node itself
     /// says that it runs no scan, because the caller then soon gives up waiting for the answer.
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>>;
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>>;
 }
 
 /// The addresses whose funds a node is asked for, in native coins, `tokens` and `items`.
@@ -189,7 +189,7 @@ pub trait ChainNode: Any + Send + Sync {
 pub struct ScanScope<'a> {
     pub addresses: &'a [Address],
     pub tokens: &'a Tokens,
-    pub items: &'a Items,
+    pub items: &'a NftCandidates,
     /// The state after this block counts, or the present one if the node doesn't know earlier states.
     pub height: u64,
 }
@@ -211,7 +211,7 @@ pub struct Liquidity {
 
 /// Why a transaction is in no block yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Delay {
+pub struct PendingReason {
     pub reason: String,
     /// What an officer must do, because it doesn't end by itself.
     pub action: Option<String>,
@@ -219,18 +219,18 @@ pub struct Delay {
 
 /// A block, with the payments to our addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Block {
+pub struct ScannedBlock {
     pub at: BlockRef,
     /// `None` for the genesis block.
     pub previous: Option<BlockHash>,
-    pub arrivals: Vec<Arrival>,
+    pub arrivals: Vec<IncomingPayment>,
     /// Contracts that logged a payment to us in a token that the policy doesn't allow.
     pub ignored: BTreeSet<Address>,
 }
 
 /// A payment to one of our addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Arrival {
+pub struct IncomingPayment {
     pub to: Address,
     pub asset: Asset,
     pub amount: Amount,
@@ -244,16 +244,16 @@ pub struct Arrival {
 
 /// The balances or UTXOs of some addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holdings {
+pub struct OnChainBalances {
     /// The state after this block.
     pub at: BlockRef,
     /// Ignores transactions in the memory pool.
-    pub held: Vec<Held>,
+    pub held: Vec<OnChainBalance>,
     /// Tokens whose contracts tell no balance of some address. It counts as 0 there, because nobody could pay with it.
     pub unreadable: BTreeSet<Asset>,
 }
 
-impl Holdings {
+impl OnChainBalances {
     /// The state after a block, still without balances.
     pub(crate) const fn at(at: BlockRef) -> Self {
         Self { at, held: Vec::new(), unreadable: BTreeSet::new() }
@@ -264,13 +264,13 @@ impl Holdings {
         if balance.is_none() {
             self.unreadable.insert(asset);
         }
-        self.held.push(Held::balance(address, asset, balance.unwrap_or_default()));
+        self.held.push(OnChainBalance::balance(address, asset, balance.unwrap_or_default()));
     }
 }
 
 /// A UTXO, or an account's balance of one asset.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct OnChainBalance {
     pub address: Address,
     pub asset: Asset,
     pub amount: Amount,
@@ -280,7 +280,7 @@ pub struct Held {
     pub confirmations: u64,
 }
 
-impl Held {
+impl OnChainBalance {
     pub(crate) fn balance(address: &Address, asset: Asset, amount: Amount) -> Self {
         Self { address: address.clone(), asset, amount, outpoint: None, confirmations: 1 }
     }
@@ -318,22 +318,22 @@ impl TransactionStatus {
 
 /// The result of a submission.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Submission {
+pub enum BroadcastOutcome {
     /// The node relays the transaction.
     Accepted,
     /// The transaction is already in the memory pool or in a block.
     AlreadyKnown,
-    Rejected(Rejection),
+    Rejected(BroadcastRejection),
 }
 
-impl Submission {
+impl BroadcastOutcome {
     pub(crate) fn is_rejected_as(&self, reason: RejectionReason) -> bool {
         matches!(self, Self::Rejected(rejection) if rejection.reason == reason)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rejection {
+pub struct BroadcastRejection {
     pub reason: RejectionReason,
     /// The node's message, at most 300 characters.
     pub message: String,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use crate::port::Answer;
+use crate::port::NodeFuture;
 
 /// The answer to [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ impl ScanProgress {
     }
 
     /// Never `None`, because each call of such a scan has its own time limit, so its answer can't be lost.
-    pub(crate) fn answer(&self) -> Answer<'_, Option<u8>> {
+    pub(crate) fn answer(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(async move { Ok(Some(self.percent.load(Ordering::Relaxed))) })
     }
 }

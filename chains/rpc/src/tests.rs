@@ -11,7 +11,7 @@ use strongroom_domain::{Address, Amount, Asset, Bytes, Network, Token, Tokens};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{Block, Credentials, Endpoint, Items, NodeError, ScanScope, connect};
+use crate::{ScannedBlock, Credentials, Endpoint, NftCandidates, NodeError, ScanScope, connect};
 
 /// What is answered to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
 pub(crate) type Answers = Vec<(&'static str, Value)>;
@@ -66,7 +66,7 @@ fn wrap(request: &str, answer: Value) -> Value {
 }
 
 /// Reads block 5 from a node that answers so. All addresses count as ours, except for those that end with 666.
-async fn block_5(network: Network, answers: Answers) -> Result<Option<Block>, NodeError> {
+async fn block_5(network: Network, answers: Answers) -> Result<Option<ScannedBlock>, NodeError> {
     block_5_with(network, &Tokens::default(), answers).await
 }
 
@@ -74,7 +74,7 @@ async fn block_5_with(
     network: Network,
     tokens: &Tokens,
     answers: Answers,
-) -> Result<Option<Block>, NodeError> {
+) -> Result<Option<ScannedBlock>, NodeError> {
     let node = connect(network, serve(answers).await).unwrap();
     node.block(5, tokens, &mut |address: &Address| !address.as_str().ends_with("666")).await
 }
@@ -293,7 +293,7 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
             .holdings(ScanScope {
                 addresses: &own,
                 tokens: &tokens,
-                items: &Items::new(),
+                items: &NftCandidates::new(),
                 height: 5,
             })
             .await
@@ -324,7 +324,7 @@ async fn a_scan_of_balances_reports_its_progress() {
         node.holdings(ScanScope {
             addresses: &addresses,
             tokens: &Tokens::default(),
-            items: &Items::new(),
+            items: &NftCandidates::new(),
             height: 5,
         })
         .await

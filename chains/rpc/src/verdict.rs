@@ -1,6 +1,6 @@
 //! The meaning of a node's refusal of a transaction. Unknown errors stay errors, and the caller tries again.
 
-use crate::{NodeError, Rejection, RejectionReason, Submission, transport::shorten};
+use crate::{NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome, transport::shorten};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -10,11 +10,11 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn with_message(self, message: &str) -> Submission {
+    pub(crate) fn with_message(self, message: &str) -> BroadcastOutcome {
         match self {
-            Self::Known => Submission::AlreadyKnown,
+            Self::Known => BroadcastOutcome::AlreadyKnown,
             Self::No(reason) => {
-                Submission::Rejected(Rejection { reason, message: shorten(message) })
+                BroadcastOutcome::Rejected(BroadcastRejection { reason, message: shorten(message) })
             }
         }
     }
@@ -24,7 +24,7 @@ impl Verdict {
 pub(crate) fn interpret(
     error: NodeError,
     verdict: impl Fn(i64, &str) -> Option<Verdict>,
-) -> Result<Submission, NodeError> {
+) -> Result<BroadcastOutcome, NodeError> {
     let NodeError::Rejected { code, message, .. } = &error else { return Err(error) };
     verdict(*code, message).map(|verdict| verdict.with_message(message)).ok_or(error)
 }

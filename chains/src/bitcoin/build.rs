@@ -1,8 +1,8 @@
-//! Builds the unsigned transaction of an [`Intent`] and a [`Plan`], which has chosen the UTXOs, the
+//! Builds the unsigned transaction of an [`Intent`] and a [`CoinSelection`], which has chosen the UTXOs, the
 //! change and the fee.
 
 use super::{
-    Chain, DecodeError, Destination, Lock, Plan, UnsignedTx,
+    Chain, DecodeError, Destination, SpendCondition, CoinSelection, UnsignedTx,
     multisig::{MAX_LOGGED_BYTES, ReadError},
     outpoint,
 };
@@ -53,10 +53,10 @@ pub enum BuildError {
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
 /// outputs in the order of BIP 69. `key_of` returns the key of each of the wallet's addresses.
-pub fn build<K: Into<Lock>>(
+pub fn build<K: Into<SpendCondition>>(
     chain: &'static Chain,
     intent: &Intent,
-    plan: &Plan,
+    plan: &CoinSelection,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
@@ -65,10 +65,10 @@ pub fn build<K: Into<Lock>>(
 }
 
 /// Like [`build`], with an output for each member of a batch.
-pub fn build_batch<K: Into<Lock>>(
+pub fn build_batch<K: Into<SpendCondition>>(
     chain: &'static Chain,
     payouts: &[BatchPayout],
-    plan: &Plan,
+    plan: &CoinSelection,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
@@ -85,7 +85,7 @@ pub fn build_batch<K: Into<Lock>>(
 pub(super) fn payment_outputs(
     chain: &Chain,
     intent: &Intent,
-    plan: &Plan,
+    plan: &CoinSelection,
     change: impl FnOnce() -> Result<ScriptBuf, BuildError>,
 ) -> Result<Vec<TxOut>, BuildError> {
     if intent.network() != chain.network {
@@ -123,15 +123,15 @@ pub(super) fn transaction(
     Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, coins))
 }
 
-pub(super) fn lock<K: Into<Lock>>(
+pub(super) fn lock<K: Into<SpendCondition>>(
     key_of: &impl Fn(AddressPath) -> Option<K>,
     path: AddressPath,
-) -> Result<Lock, BuildError> {
+) -> Result<SpendCondition, BuildError> {
     key_of(path).map(Into::into).ok_or(BuildError::NoKey { path })
 }
 
 /// Builds the transaction that spends these UTXOs and has these outputs.
-pub(super) fn build_with<K: Into<Lock>>(
+pub(super) fn build_with<K: Into<SpendCondition>>(
     chain: &'static Chain,
     coins: &[Utxo],
     outputs: Vec<TxOut>,

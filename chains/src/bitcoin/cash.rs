@@ -8,9 +8,9 @@
 //! each transaction's own fee, so a payment can only be cancelled, not bumped.
 
 use super::{
-    Chain, DecodeError, Destination, Lock, SECP, UnsignedTx, WeightUnits, address::wrong_network,
+    Chain, DecodeError, Destination, SpendCondition, SECP, UnsignedTx, WeightUnits, address::wrong_network,
 };
-use crate::{AddressError, Sender, TokenPublic, TransactionError, family::bad};
+use crate::{AddressError, Sender, DevicePublicKey, TransactionError, family::bad};
 use bitcoin::{
     Amount as Sats, Script, ScriptBuf, Transaction, TxOut,
     bech32::{
@@ -207,7 +207,7 @@ pub(super) fn unlock(
     signature: &[u8; 64],
 ) -> Option<ScriptBuf> {
     let revealed = revealed(fields)?;
-    if !TokenPublic::Secp256k1(revealed_key(revealed)?).verifies(digest, signature) {
+    if !DevicePublicKey::Secp256k1(revealed_key(revealed)?).verifies(digest, signature) {
         return None;
     }
     let mut signed = Signature::from_compact(signature).ok()?.serialize_der().to_vec();
@@ -235,9 +235,9 @@ pub(super) fn message_address(
     sender: Sender<'_>,
 ) -> Result<Address, TransactionError> {
     let protocol = sender.key.plan.protocol;
-    let lock = Lock::at(chain, protocol, sender.key.public_key.as_slice(), sender.from);
-    let (Lock::Key(key) | Lock::Script(key, _)) = lock.map_err(bad)?;
-    Lock::Key(key).destination(chain).map_err(bad)?.address(chain).map_err(bad)
+    let lock = SpendCondition::at(chain, protocol, sender.key.public_key.as_slice(), sender.from);
+    let (SpendCondition::Key(key) | SpendCondition::Script(key, _)) = lock.map_err(bad)?;
+    SpendCondition::Key(key).destination(chain).map_err(bad)?.address(chain).map_err(bad)
 }
 
 /// What a key signs for a text, as `signmessage` of nodes does. Transactions begin with their

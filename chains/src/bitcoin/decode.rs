@@ -2,7 +2,7 @@
 //! input isn't on an address of the wallet, or an output has no address.
 
 use super::{Chain, DecodeError, Destination, Ownership, UnsignedTx, multisig};
-use crate::{Decoded, Payment, SigningPayload};
+use crate::{DecodedTx, Payment, SigningPayload};
 use bitcoin::{Transaction, TxOut};
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -13,11 +13,11 @@ use strongroom_domain::{
 impl UnsignedTx {
     /// Returns what the transaction does. `owns` tells the wallet's addresses, to which all inputs
     /// must belong.
-    pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<Decoded, DecodeError> {
+    pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<DecodedTx, DecodeError> {
         let sign = self.paths(owns)?.into_iter().zip(self.digests()?);
         let (payments, change) = outputs(self.chain, &self.psbt.unsigned_tx, owns)?;
         let has_final_id = !self.chain.cash;
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments,
             cost: self.fee()?,
             takes: takes(self.spends(), self.spent.iter().map(|(coin, _)| coin)),
@@ -26,7 +26,7 @@ impl UnsignedTx {
             change: if has_final_id { change } else { BTreeMap::new() },
             sign: sign.map(|(path, hash)| SigningPayload::of_hash(Some(path), hash)).collect(),
             id: has_final_id.then(|| self.id()),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 
@@ -47,17 +47,17 @@ impl UnsignedTx {
 
 impl multisig::UnsignedTx {
     /// Does the same as [`UnsignedTx::decode`].
-    pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<Decoded, DecodeError> {
+    pub(super) fn decode(&self, owns: Ownership<'_>) -> Result<DecodedTx, DecodeError> {
         let sign = self.signing_payloads(owns)?;
         let (payments, _) = outputs(self.chain(), self.transaction(), owns)?;
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments,
             cost: self.fee()?,
             takes: takes(self.spends(), self.coins_spent()),
             sign,
             id: Some(self.id()),
             // It lists no change, because multisig transactions have no CPFP children (docs/decisions/0039).
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 }

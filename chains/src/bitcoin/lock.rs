@@ -18,20 +18,20 @@ use strongroom_domain::{
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Lock {
+pub enum SpendCondition {
     /// The address's own key (SEC 1, compressed).
     Key([u8; 33]),
     /// The wallet's only key, in a script that contains the address's path. Only on Bitcoin Cash.
     Script([u8; 33], AddressPath),
 }
 
-impl From<[u8; 33]> for Lock {
+impl From<[u8; 33]> for SpendCondition {
     fn from(key: [u8; 33]) -> Self {
         Self::Key(key)
     }
 }
 
-impl Lock {
+impl SpendCondition {
     /// The lock of the address at `path` below a wallet's key.
     pub(crate) fn at(
         chain: &Chain,

@@ -3,7 +3,7 @@
 
 use super::{Bitcoin, Chain, Destination, SECP, cash, multisig};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TransactionError, family::bad, key_address,
+    Message, MessageScheme, Sender, SigningPayload, TransactionError, family::bad, key_address,
 };
 use bitcoin::{
     Amount as Sats, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness,
@@ -27,7 +27,7 @@ const SIMPLE_PREFIX: &str = "smp";
 /// scripts that are interpreted.
 const MAX_SIGNATURE: usize = 4_000;
 
-impl Messages for Bitcoin {
+impl MessageScheme for Bitcoin {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let chain = Chain::of(sender.network)?;
         let address = if chain.cash {

@@ -28,17 +28,17 @@ pub(crate) mod tests;
 pub use address::{Destination, address_of_script};
 pub use build::{BuildError, build, build_batch};
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
-pub use lock::Lock;
+pub use lock::SpendCondition;
 pub use network::{Chain, SatPerKvb};
-pub use plan::{CHANGE, Quote};
+pub use plan::{CHANGE, BitcoinTxParams};
 pub use psbt::{DecodeError, UnsignedTx};
-pub use replace::{Bid, BidError, cancel, child, replace};
-pub use selection::{Plan, Request, SelectionError, select};
+pub use replace::{FeeBump, FeeBumpError, cancel, child, replace};
+pub use selection::{CoinSelection, SelectionRequest, SelectionError, select};
 pub use signed::{AssembleError, SignedView, decode_signed};
 
 pub(crate) use crate::frost::SECP;
 use crate::{
-    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payee, Sender, SignedTx,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payee, Sender, SignedTx,
     TransactionError, family::bad,
 };
 use strongroom_domain::{
@@ -54,7 +54,7 @@ pub type Ownership<'a> = &'a dyn Fn(&Address) -> Option<AddressPath>;
 #[derive(Clone, Copy, Debug)]
 pub struct Bitcoin;
 
-impl Family for Bitcoin {
+impl ChainFamily for Bitcoin {
     fn namespace(&self) -> &'static str {
         "bip122"
     }
@@ -83,7 +83,7 @@ impl Family for Bitcoin {
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError> {
         let chain = Chain::of(network).map_err(|_| KeyError)?;
         let key = key.try_into().map_err(|_length| KeyError)?;
-        Lock::Key(key).destination(chain)?.address(chain).map_err(|_| KeyError)
+        SpendCondition::Key(key).destination(chain)?.address(chain).map_err(|_| KeyError)
     }
 
     fn address_at(
@@ -94,7 +94,7 @@ impl Family for Bitcoin {
         path: AddressPath,
     ) -> Result<Address, KeyAddressError> {
         let chain = Chain::of(network).map_err(|_| KeyError)?;
-        let destination = Lock::at(chain, protocol, key, path)?.destination(chain)?;
+        let destination = SpendCondition::at(chain, protocol, key, path)?.destination(chain)?;
         Ok(destination.address(chain).map_err(|_| KeyError)?)
     }
 
@@ -111,7 +111,7 @@ impl Family for Bitcoin {
         Ok(Amount::new(least.unwrap_or(chain.max_money).into()))
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let owns = |address: &Address| context.path_of(address);
         match parse_unsigned(context.sender(), unsigned)? {
             AnyUnsignedTx::OneKey(unsigned) => unsigned.decode(&owns),
@@ -154,7 +154,7 @@ impl Family for Bitcoin {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(&self, context: &WalletContext<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         signed::change(context.holding, raw)
     }
 

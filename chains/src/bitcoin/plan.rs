@@ -4,14 +4,14 @@
 //! a child.
 
 use super::{
-    Bid, BidError, Bitcoin, Chain, Destination, KEY_PATH_INPUT, Lock, Ownership, Plan, Request,
+    FeeBump, FeeBumpError, Bitcoin, Chain, Destination, KEY_PATH_INPUT, SpendCondition, Ownership, CoinSelection, SelectionRequest,
     SatPerKvb, SelectionError, UnsignedTx, WeightUnits, build, build_batch, cancel, cash, child,
     fee,
-    multisig::{self, Shape},
+    multisig::{self, ScriptType},
     replace, select, weight_with,
 };
 use crate::{
-    Context, Estimate, Payer, PlanError, Planned, Planner, Stuck, plan::Utxos,
+    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, plan::Utxos,
     threshold::MAX_ECDSA_HASHES,
 };
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,7 @@ use strongroom_domain::{
 /// Fee rates in base units per 1000 virtual bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct BitcoinTxParams {
     /// For a confirmation soon. Never below `floor_per_kvb`.
     pub per_kvb: u64,
     /// The lowest rate that the node relays now.
@@ -36,8 +36,8 @@ pub struct Quote {
 /// log, and hide little, because transfers join the wallet's UTXOs anyway.
 pub const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 
-fn key_of(chain: &'static Chain, key: &ActiveKey) -> impl Fn(AddressPath) -> Option<Lock> {
-    move |path| Lock::at(chain, key.plan.protocol, key.public_key.as_slice(), path).ok()
+fn key_of(chain: &'static Chain, key: &ActiveKey) -> impl Fn(AddressPath) -> Option<SpendCondition> {
+    move |path| SpendCondition::at(chain, key.plan.protocol, key.public_key.as_slice(), path).ok()
 }
 
 /// The weight of an input of a wallet with this key. `None` if the key can't have a wallet.
@@ -48,7 +48,7 @@ fn input_weight(key: &ActiveKey) -> Option<WeightUnits> {
         Protocol::Dkls23Secp256k1 => Some(cash::KEY_INPUT),
         Protocol::Pkcs11Secp256k1 => Some(cash::SCRIPT_INPUT),
         Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
-            Some(multisig::Places::of_key(key).ok()?.descriptor.input_weight())
+            Some(multisig::CosignerSet::of_key(key).ok()?.descriptor.input_weight())
         }
         Protocol::FrostEd25519
         | Protocol::Pkcs11P256
@@ -78,9 +78,9 @@ impl Planner for Bitcoin {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: Quote = quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: BitcoinTxParams = quote.read()?;
         let chain = Chain::of(request.intent.network())?;
         let input_weight = input_weight(&payer.key).ok_or_else(|| {
             PlanError::impossible("a key of this kind can't have a wallet on this network")
@@ -93,20 +93,20 @@ impl Planner for Bitcoin {
             build(chain, &request.intent, &selected, CHANGE, key_of)
         };
         let unsigned = unsigned.map_err(PlanError::impossible)?.to_bytes();
-        Ok((Planned { unsigned, fee: selected.fee }, spends(selected)))
+        Ok((PlannedTx { unsigned, fee: selected.fee }, spends(selected)))
     }
 
     /// Plans a replacement of the earlier attempts, or a child that pays for one of them.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: Quote = quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: BitcoinTxParams = quote.read()?;
         let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(quote.per_kvb.max(quote.floor_per_kvb));
-        let bid = Bid { rate, cap: stuck.cap, replaced: stuck.attempts.highest_fee() };
+        let bid = FeeBump { rate, cap: stuck.cap, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.holding.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
@@ -115,32 +115,32 @@ impl Planner for Bitcoin {
         }
     }
 
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
+    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
         let chain = Chain::of(network).ok()?;
         // Each of the two forms refuses the other.
         let rate = match UnsignedTx::parse(chain, unsigned.as_slice()) {
             Ok(unsigned) => unsigned.rate(),
             Err(_) => multisig::UnsignedTx::parse(chain, unsigned.as_slice()).ok()?.rate(),
         };
-        Some(rate? < SatPerKvb(quote.read::<Quote>().ok()?.per_kvb))
+        Some(rate? < SatPerKvb(quote.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
+    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: BitcoinTxParams = quote.read().ok()?;
         let weight = weight_with(input_weight(key)?, inputs, &[SWEEP_SCRIPT])?;
         Some(Amount::new(fee(weight, SatPerKvb(quote.per_kvb))?.into()))
     }
 
     fn max_sweep_inputs(&self, key: &ActiveKey) -> usize {
         match multisig::shape_of(key.plan.protocol) {
-            Some(Shape::P2wsh) => MAX_SWEPT_BY_P2WSH_MULTISIG,
-            Some(Shape::P2tr) => MAX_SWEPT_BY_P2TR_MULTISIG,
+            Some(ScriptType::P2wsh) => MAX_SWEPT_BY_P2WSH_MULTISIG,
+            Some(ScriptType::P2tr) => MAX_SWEPT_BY_P2TR_MULTISIG,
             None => MAX_SWEPT.min(most_inputs(key)),
         }
     }
 }
 
-pub(super) fn spends(selected: Plan) -> Spends {
+pub(super) fn spends(selected: CoinSelection) -> Spends {
     Spends::Utxos(selected.inputs.into_iter().map(|coin| coin.outpoint).collect())
 }
 
@@ -154,8 +154,8 @@ pub(super) fn select_utxos(
     payer: &Payer,
     request: &TransferRequest,
     input_weight: WeightUnits,
-    quote: Quote,
-) -> Result<Plan, PlanError> {
+    quote: BitcoinTxParams,
+) -> Result<CoinSelection, PlanError> {
     let intent = &request.intent;
     let chain = Chain::of(intent.network())?;
     let payees = request.payouts().iter().map(|payout| &payout.destination);
@@ -166,7 +166,7 @@ pub(super) fn select_utxos(
     let min_rate = SatPerKvb(quote.floor_per_kvb).max(chain.relay_rate);
     let utxos = Utxos::of(payer, request)?;
     let keep = utxos.needed_coins()?;
-    let selection = |rate| Request {
+    let selection = |rate| SelectionRequest {
         chain,
         destinations: destinations.clone(),
         amount: intent.amount,
@@ -215,11 +215,11 @@ fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
 
 fn next_of_key(
     chain: &'static Chain,
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
+    context: &WalletContext<'_>,
+    stuck: &StuckTransfer<'_>,
     owns: Ownership<'_>,
-    bid: Bid,
-) -> Result<Planned, PlanError> {
+    bid: FeeBump,
+) -> Result<PlannedTx, PlanError> {
     if chain.cash && stuck.returns != Some(ReturnPurpose::Cancellation) {
         let reason = "this network has no way to raise the fee of a signed transaction";
         return Err(PlanError::not_yet(reason));
@@ -241,19 +241,19 @@ fn next_of_key(
             let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
             // A child replaces only earlier children of its parent, so it must only outbid those.
             let replaced = stuck.attempts.children(parent).map(|child| child.authorised.fee).max();
-            let bid = Bid { replaced, ..bid };
+            let bid = FeeBump { replaced, ..bid };
             child(&parse(&signed.authorised)?, owns, CHANGE, key_of(chain, context.key), bid)?
         }
     };
-    Ok(Planned { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
+    Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
 }
 
 fn next_of_cosigners(
     chain: &'static Chain,
-    stuck: &Stuck<'_>,
+    stuck: &StuckTransfer<'_>,
     owns: Ownership<'_>,
-    bid: Bid,
-) -> Result<Planned, PlanError> {
+    bid: FeeBump,
+) -> Result<PlannedTx, PlanError> {
     let parse = |attempt: &AttemptAuthorised| {
         multisig::UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
     };
@@ -263,12 +263,12 @@ fn next_of_cosigners(
         let earlier = parse(stuck.payment()?)?;
         multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), outbid(bid, earlier.rate()))?
     };
-    Ok(Planned { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
+    Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
 }
 
-impl From<BidError> for PlanError {
-    fn from(error: BidError) -> Self {
-        if matches!(error, BidError::OverCap { .. }) {
+impl From<FeeBumpError> for PlanError {
+    fn from(error: FeeBumpError) -> Self {
+        if matches!(error, FeeBumpError::OverCap { .. }) {
             return Self::above_fee_cap(format!("{error}: the fee cap must be raised"));
         }
         Self::not_yet(error)
@@ -280,10 +280,10 @@ impl From<BidError> for PlanError {
 const MIN_INCREASE: u64 = 25;
 
 /// Raises the market's rate to a quarter more than the earlier offer, if that is higher.
-fn outbid(market: Bid, earlier_rate: Option<SatPerKvb>) -> Bid {
+fn outbid(market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
     let earlier = earlier_rate.map_or(0, |rate| rate.0);
     let raised = earlier.saturating_add(earlier.saturating_mul(MIN_INCREASE) / 100);
-    Bid { rate: market.rate.max(SatPerKvb(raised)), ..market }
+    FeeBump { rate: market.rate.max(SatPerKvb(raised)), ..market }
 }
 
 /// Script length of a sweep's destination: P2TR or P2WSH. P2PKH and P2SH are shorter.

@@ -5,7 +5,7 @@
 //! transaction impossible, and a child that pays for its parent (CPFP).
 
 use super::{
-    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Lock, Ownership, SatPerKvb,
+    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, SpendCondition, Ownership, SatPerKvb,
     UnsignedTx,
     build::{self, build_with, lock, total},
     cash, dust_limit,
@@ -19,7 +19,7 @@ use strongroom_domain::{
 
 /// The fee limits of a new transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Bid {
+pub struct FeeBump {
     /// The current market rate.
     pub rate: SatPerKvb,
     /// The maximum fee.
@@ -29,7 +29,7 @@ pub struct Bid {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum BidError {
+pub enum FeeBumpError {
     #[error("it must cost at least {least}, above the cap of {cap}")]
     OverCap {
         /// What nodes demand: BIP 125, rules 3 and 4.
@@ -50,22 +50,22 @@ pub enum BidError {
     Decode(#[from] DecodeError),
 }
 
-impl Bid {
+impl FeeBump {
     /// The fee for a transaction of this weight at the market rate, but within these limits: at
     /// least what nodes demand of a replacement (BIP 125: the replaced fee, rule 3, plus the relay
     /// rate for the new transaction, rule 4), and at most the cap.
-    pub(super) fn fee(&self, chain: &Chain, weight: WeightUnits) -> Result<u64, BidError> {
+    pub(super) fn fee(&self, chain: &Chain, weight: WeightUnits) -> Result<u64, FeeBumpError> {
         if weight > MAX_STANDARD {
-            return Err(BidError::OutOfRange);
+            return Err(FeeBumpError::OutOfRange);
         }
-        let relayed = fee(weight, chain.relay_rate).ok_or(BidError::OutOfRange)?;
+        let relayed = fee(weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
         let replaced = self.replaced.map_or(Ok(0), sats)?;
-        let least = relayed.checked_add(replaced).ok_or(BidError::OutOfRange)?;
-        let by_rate = fee(weight, self.rate).ok_or(BidError::OutOfRange)?;
+        let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
+        let by_rate = fee(weight, self.rate).ok_or(FeeBumpError::OutOfRange)?;
         // A cap above the total supply has no effect.
         let cap = sats(self.cap).unwrap_or(chain.max_money);
         if least > cap {
-            return Err(BidError::OverCap { least: amount(least), cap: self.cap });
+            return Err(FeeBumpError::OverCap { least: amount(least), cap: self.cap });
         }
         Ok(by_rate.clamp(least, cap))
     }
@@ -107,8 +107,8 @@ pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
     includes_fee: bool,
-    bid: Bid,
-) -> Result<UnsignedTx, BidError> {
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     earlier.paths(owns)?;
     let mut transaction = earlier.psbt.unsigned_tx.clone();
     let replaced = Replaced {
@@ -138,28 +138,28 @@ pub(super) struct Replaced {
 }
 
 impl Replaced {
-    fn weight_with(&self, outputs: &[TxOut]) -> Result<WeightUnits, BidError> {
+    fn weight_with(&self, outputs: &[TxOut]) -> Result<WeightUnits, FeeBumpError> {
         let scripts: Vec<usize> = outputs.iter().map(|paid| paid.script_pubkey.len()).collect();
-        weight_with(self.input_weight, self.inputs, &scripts).ok_or(BidError::OutOfRange)
+        weight_with(self.input_weight, self.inputs, &scripts).ok_or(FeeBumpError::OutOfRange)
     }
 
     /// The same outputs, less a higher fee, in the order of BIP 69.
     pub(super) fn with_higher_fee(
         &self,
         mut outputs: Vec<TxOut>,
-        bid: Bid,
-    ) -> Result<Vec<TxOut>, BidError> {
+        bid: FeeBump,
+    ) -> Result<Vec<TxOut>, FeeBumpError> {
         let fee = bid.fee(self.chain, self.weight_with(&outputs)?)?;
         let payment = || (0..outputs.len()).find(|index| Some(*index) != self.change);
         let paying_output = if self.includes_fee { payment() } else { self.change };
         let Some(index) = paying_output else {
             return Err(no_change(0, fee.saturating_sub(self.fee)));
         };
-        let output = outputs.get_mut(index).ok_or(BidError::OutOfRange)?;
+        let output = outputs.get_mut(index).ok_or(FeeBumpError::OutOfRange)?;
         let value = output.value.to_sat();
         // What there is for the new fee: the old one, and all of this output.
-        let spare = value.checked_add(self.fee).ok_or(BidError::OutOfRange)?;
-        let dust = dust_limit(self.chain, &output.script_pubkey).ok_or(BidError::OutOfRange)?;
+        let spare = value.checked_add(self.fee).ok_or(FeeBumpError::OutOfRange)?;
+        let dust = dust_limit(self.chain, &output.script_pubkey).ok_or(FeeBumpError::OutOfRange)?;
         if let Some(remaining) = spare.checked_sub(fee).filter(|remaining| *remaining >= dust) {
             output.value = Sats::from_sat(remaining);
         } else if self.includes_fee {
@@ -168,13 +168,13 @@ impl Replaced {
             // The whole change goes to the fee. The transaction becomes smaller, so the minimum fee
             // can only fall.
             outputs.remove(index);
-            let lowest_bid = Bid { rate: self.chain.relay_rate, ..bid };
+            let lowest_bid = FeeBump { rate: self.chain.relay_rate, ..bid };
             let least = lowest_bid.fee(self.chain, self.weight_with(&outputs)?)?;
             if spare < least {
                 return Err(no_change(value, least.saturating_sub(self.fee)));
             }
             if amount(spare) > bid.cap {
-                return Err(BidError::OverCap { least: amount(spare), cap: bid.cap });
+                return Err(FeeBumpError::OverCap { least: amount(spare), cap: bid.cap });
             }
         }
         build::sort_outputs(&mut outputs);
@@ -182,72 +182,72 @@ impl Replaced {
     }
 }
 
-pub(super) fn no_change(spare: u64, needed: u64) -> BidError {
-    BidError::NoChange { spare: amount(spare), needed: amount(needed) }
+pub(super) fn no_change(spare: u64, needed: u64) -> FeeBumpError {
+    FeeBumpError::NoChange { spare: amount(spare), needed: amount(needed) }
 }
 
-pub(super) fn sats(amount: Amount) -> Result<u64, BidError> {
-    u64::try_from(amount.units()).map_err(|_| BidError::OutOfRange)
+pub(super) fn sats(amount: Amount) -> Result<u64, FeeBumpError> {
+    u64::try_from(amount.units()).map_err(|_| FeeBumpError::OutOfRange)
 }
 
 /// Returns all of these UTXOs to `change`. Excludes every other transaction that spends one of
 /// them.
-pub fn cancel<K: Into<Lock>>(
+pub fn cancel<K: Into<SpendCondition>>(
     chain: &'static Chain,
     coins: &[Utxo],
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
-    bid: Bid,
-) -> Result<UnsignedTx, BidError> {
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     // The fee depends on the weight, so the transaction is built without one first.
     let unpaid = return_to_wallet(chain, coins, change, &key_of, 0)?;
-    let fee = bid.fee(chain, unpaid.weight().ok_or(BidError::OutOfRange)?)?;
+    let fee = bid.fee(chain, unpaid.weight().ok_or(FeeBumpError::OutOfRange)?)?;
     return_to_wallet(chain, coins, change, &key_of, fee)
 }
 
 /// Builds a child that spends the change of `parent`, so that both together have the bid's fee
 /// rate. The cap applies to their sum.
-pub fn child<K: Into<Lock>>(
+pub fn child<K: Into<SpendCondition>>(
     parent: &UnsignedTx,
     owns: Ownership<'_>,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
-    bid: Bid,
-) -> Result<UnsignedTx, BidError> {
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     let chain = parent.chain();
     let parent_fee = sats(parent.fee()?)?;
     let Some((change_index, path, value)) = parent.change(owns) else {
         // Without change there is nothing that a child could spend.
         return Err(no_change(0, 1));
     };
-    let vout = u32::try_from(change_index).map_err(|_| BidError::OutOfRange)?;
+    let vout = u32::try_from(change_index).map_err(|_| FeeBumpError::OutOfRange)?;
     let outpoint = OutPoint { txid: parent.id(), vout };
     let coin = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
-    let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(BidError::OutOfRange)?;
+    let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));
-    let total_weight = super::WeightUnits(total_weight.ok_or(BidError::OutOfRange)?);
+    let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
     // Nodes demand the relay rate for the child's own size, plus the fee of an earlier child that
     // it replaces.
-    let relayed = fee(child_weight, chain.relay_rate).ok_or(BidError::OutOfRange)?;
+    let relayed = fee(child_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bid.replaced.map_or(Ok(0), sats)?;
-    let least = relayed.checked_add(replaced).ok_or(BidError::OutOfRange)?;
+    let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
     let fee_at_rate =
-        fee(total_weight, bid.rate).ok_or(BidError::OutOfRange)?.saturating_sub(parent_fee);
+        fee(total_weight, bid.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
     let most = sats(bid.cap).unwrap_or(chain.max_money).saturating_sub(parent_fee);
     if least > most {
-        let least = least.checked_add(parent_fee).ok_or(BidError::OutOfRange)?;
-        return Err(BidError::OverCap { least: Amount::new(least.into()), cap: bid.cap });
+        let least = least.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
+        return Err(FeeBumpError::OverCap { least: Amount::new(least.into()), cap: bid.cap });
     }
     return_to_wallet(chain, &[coin], change, &key_of, fee_at_rate.clamp(least, most))
 }
 
-fn return_to_wallet<K: Into<Lock>>(
+fn return_to_wallet<K: Into<SpendCondition>>(
     chain: &'static Chain,
     coins: &[Utxo],
     change: AddressPath,
     key_of: &impl Fn(AddressPath) -> Option<K>,
     fee: u64,
-) -> Result<UnsignedTx, BidError> {
+) -> Result<UnsignedTx, FeeBumpError> {
     let script = lock(key_of, change)?.destination(chain).map_err(BuildError::Key)?.script();
     Ok(build_with(chain, coins, vec![remainder(chain, coins, script, fee)?], key_of)?)
 }
@@ -258,9 +258,9 @@ pub(super) fn remainder(
     coins: &[Utxo],
     script: ScriptBuf,
     fee: u64,
-) -> Result<TxOut, BidError> {
-    let sum = sats(total(coins).ok_or(BidError::OutOfRange)?)?;
-    let dust = dust_limit(chain, &script).ok_or(BidError::OutOfRange)?;
+) -> Result<TxOut, FeeBumpError> {
+    let sum = sats(total(coins).ok_or(FeeBumpError::OutOfRange)?)?;
+    let dust = dust_limit(chain, &script).ok_or(FeeBumpError::OutOfRange)?;
     let remaining = sum.checked_sub(fee).filter(|remaining| *remaining >= dust);
     let remaining = remaining.ok_or_else(|| no_change(sum, fee.saturating_add(dust)))?;
     Ok(TxOut { value: Sats::from_sat(remaining), script_pubkey: script })

@@ -12,7 +12,7 @@ use strongroom_domain::{
 
 /// The payment, its limits and the available UTXOs.
 #[derive(Clone, Debug)]
-pub struct Request<'a> {
+pub struct SelectionRequest<'a> {
     pub chain: &'static Chain,
     /// Only a batch has more than one.
     pub destinations: Vec<Destination>,
@@ -37,7 +37,7 @@ pub struct Request<'a> {
 /// The selected UTXOs. `inputs = amount + change + fee`, or `inputs = amount + change` if the
 /// amount includes the fee.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Plan {
+pub struct CoinSelection {
     /// Sorted by outpoint.
     pub inputs: Vec<Utxo>,
     /// `None` if the change would be dust.
@@ -68,7 +68,7 @@ pub enum SelectionError {
 
 /// Adds UTXOs until they are enough, the largest first. Change below the dust limit goes to the fee. If that
 /// exceeds the cap, adds another UTXO, so that the change becomes large enough.
-pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
+pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = Goal::of(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
         request.keep.iter().map(|coin| (&coin.outpoint, coin)).collect();
@@ -85,7 +85,7 @@ pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
             if amount(fee) <= request.fee_cap {
                 goal.check_dust(fee)?;
                 let inputs = inputs.into_values().cloned().collect();
-                return Ok(Plan { inputs, change: change.map(amount), fee: amount(fee) });
+                return Ok(CoinSelection { inputs, change: change.map(amount), fee: amount(fee) });
             }
             let over = SelectionError::FeeOverCap { fee: amount(fee), cap: request.fee_cap };
             if change.is_some() {
@@ -102,7 +102,7 @@ pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
 }
 
 /// The UTXOs that are worth more than it costs to spend them, the largest first.
-fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Utxo> {
+fn candidates<'a>(request: &SelectionRequest<'a>) -> Vec<&'a Utxo> {
     // A rate is for 1000 virtual bytes, which are 4000 weight units.
     let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
     // If the amount includes the fee, the payee bears the cost of each input.
@@ -114,7 +114,7 @@ fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Utxo> {
 
 /// A request in base units.
 struct Goal<'a> {
-    request: &'a Request<'a>,
+    request: &'a SelectionRequest<'a>,
     amount: u64,
     /// The dust limit of the payment. Whoever forms a batch checks each of its payments.
     least_payment: u64,
@@ -124,7 +124,7 @@ struct Goal<'a> {
 }
 
 impl<'a> Goal<'a> {
-    fn of(request: &'a Request<'a>) -> Result<Self, SelectionError> {
+    fn of(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
         let least_rate = request.chain.relay_rate;
         if request.rate < least_rate {
             return Err(SelectionError::RateTooLow { rate: request.rate.0, least: least_rate.0 });

@@ -3,7 +3,7 @@
 
 use super::{Cardano, address};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError, family::bad,
+    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, family::bad,
 };
 use minicbor::{Encoder, encode};
 use std::convert::Infallible;
@@ -11,7 +11,7 @@ use strongroom_domain::{Address, Network};
 
 type Encoded = Result<Vec<u8>, encode::Error<Infallible>>;
 
-impl Messages for Cardano {
+impl MessageScheme for Cardano {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let protocol = sender.key.plan.protocol;
         let key = sender.key.public_key.as_slice();
@@ -39,7 +39,7 @@ impl Messages for Cardano {
         let Ok(message) = bytes_to_sign(&header, text) else { return false };
         let Some((key, signed)) = key_and_signature(signature) else { return false };
         encode_signature(&header, text, &key, &signed).is_ok_and(|expected| expected == signature)
-            && TokenPublic::Ed25519(key).verifies(&message, &signed)
+            && DevicePublicKey::Ed25519(key).verifies(&message, &signed)
             && address::belongs_to(network, address, &key)
     }
 

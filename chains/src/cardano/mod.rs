@@ -16,12 +16,12 @@ mod token;
 mod transaction;
 
 pub use address::{Chain, has_script};
-pub use plan::Quote;
+pub use plan::CardanoTxParams;
 pub use token::asset_named;
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payment, Sender, SignedTx,
-    SigningPayload, TokenPublic, TransactionError,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payment, Sender, SignedTx,
+    SigningPayload, DevicePublicKey, TransactionError,
     bitcoin::CHANGE,
     family::{bad, check_count},
 };
@@ -37,7 +37,7 @@ use transaction::{Output, Transaction};
 #[derive(Clone, Copy, Debug)]
 pub struct Cardano;
 
-impl Family for Cardano {
+impl ChainFamily for Cardano {
     fn namespace(&self) -> &'static str {
         "cardano"
     }
@@ -79,7 +79,7 @@ impl Family for Cardano {
         Ok(Amount::new(least.into()))
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let chain = Chain::of(context.holding.network)?;
         let transaction = Transaction::parse(unsigned.as_slice())?;
         let reserved = reserved(context)?;
@@ -104,14 +104,14 @@ impl Family for Cardano {
         }
         let takes =
             spent.iter().map(|coin| (SingleUse::Output(coin.outpoint.clone()), coin.amount));
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments,
             cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,
             takes: takes.collect(),
             expires,
             sign: sign(context, &spent, &transaction)?,
             id: Some(hex::encode(transaction.id()?).into()),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 
@@ -125,7 +125,7 @@ impl Family for Cardano {
         check_count(signatures, transaction.keys.len())?;
         let id = transaction.id()?;
         let is_valid = |(key, signature): (&[u8; 32], &[u8; 64])| {
-            TokenPublic::Ed25519(*key).verifies(&id, signature)
+            DevicePublicKey::Ed25519(*key).verifies(&id, signature)
         };
         if !transaction.keys.iter().zip(signatures).all(is_valid) {
             return Err(bad("a signature does not verify under the key of the address that pays"));
@@ -141,7 +141,7 @@ impl Family for Cardano {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(&self, context: &WalletContext<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
         let network = context.holding.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
         let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
@@ -160,7 +160,7 @@ impl Family for Cardano {
 
 /// The UTXOs that the log has reserved for the transfer.
 fn reserved<'a>(
-    context: &Context<'a>,
+    context: &WalletContext<'a>,
 ) -> Result<BTreeMap<transaction::Input, &'a Utxo>, TransactionError> {
     let transfers = context.holding.funds.coins().map_err(bad)?.reserved.iter();
     let matching =
@@ -171,7 +171,7 @@ fn reserved<'a>(
 
 /// What each key signs. Refuses other keys than those of the spent outputs.
 fn sign(
-    context: &Context<'_>,
+    context: &WalletContext<'_>,
     spent: &[&Utxo],
     transaction: &Transaction,
 ) -> Result<Vec<SigningPayload>, TransactionError> {
@@ -198,7 +198,7 @@ struct Paid {
 
 impl Paid {
     fn of(
-        context: &Context<'_>,
+        context: &WalletContext<'_>,
         chain: &Chain,
         transaction: &Transaction,
     ) -> Result<Self, TransactionError> {

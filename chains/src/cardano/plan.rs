@@ -10,7 +10,7 @@ use super::{
     transaction::{Bundle, Input, MAX_BYTES, Output, Transaction},
 };
 use crate::{
-    Context, Estimate, Payer, PlanError, Planned, Planner, Stuck, TransactionError,
+    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError,
     bitcoin::CHANGE, family::bad, plan::Utxos,
 };
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use strongroom_domain::{
 /// What a node says that transactions cost now, and until when they can be valid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct CardanoTxParams {
     /// In lovelace for each byte of a transaction (`minFeeA`).
     pub per_byte: u64,
     /// In lovelace for each transaction (`minFeeB`).
@@ -58,9 +58,9 @@ impl Planner for Cardano {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: &Quote = &quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: &CardanoTxParams = &quote.read()?;
         let intent = &request.intent;
         let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
         let utxos = Utxos::of(payer, request)?;
@@ -104,11 +104,11 @@ impl Planner for Cardano {
     /// Plans an attempt that spends the same UTXOs as the earlier ones.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: &Quote = &quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: &CardanoTxParams = &quote.read()?;
         let request = &stuck.attempts.request;
         let cap = lovelace(stuck.cap);
         let intent = &request.intent;
@@ -120,8 +120,8 @@ impl Planner for Cardano {
         Ok(builder.build(&coins, pays.as_ref(), cap, cap)?.0)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
+    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: CardanoTxParams = quote.read().ok()?;
         let inputs = u64::try_from(inputs).ok()?.checked_mul(INPUT_BYTES)?;
         let size = inputs.checked_add(SWEEP_BYTES)?;
         let fee = size.checked_mul(quote.per_byte)?.checked_add(quote.per_transaction)?;
@@ -174,7 +174,7 @@ struct Builder<'a> {
     protocol: Protocol,
     key: &'a [u8],
     tokens: &'a Tokens,
-    quote: &'a Quote,
+    quote: &'a CardanoTxParams,
     /// The bytes of the change address.
     change: Vec<u8>,
 }
@@ -185,7 +185,7 @@ impl<'a> Builder<'a> {
         tokens: &'a Tokens,
         network: Network,
         tier: Tier,
-        quote: &'a Quote,
+        quote: &'a CardanoTxParams,
     ) -> Result<Self, PlanError> {
         Chain::of(network)?;
         let protocol = key.plan.protocol;
@@ -251,7 +251,7 @@ impl<'a> Builder<'a> {
         pays: Option<&Pays>,
         cap: u64,
         max_lost_change: u64,
-    ) -> Result<(Planned, Spends), PlanError> {
+    ) -> Result<(PlannedTx, Spends), PlanError> {
         let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
         let (left, tokens) =
             paid.iter().try_fold(self.sums(coins)?, |(left, tokens), output| {
@@ -274,7 +274,7 @@ impl<'a> Builder<'a> {
         let unsigned = transaction.unsigned()?.into();
         let fee = Amount::new(cost.into());
         let spends = coins.iter().map(|coin| coin.outpoint.clone()).collect();
-        Ok((Planned { unsigned, fee }, Spends::Utxos(spends)))
+        Ok((PlannedTx { unsigned, fee }, Spends::Utxos(spends)))
     }
 
     /// A transaction without a fee and without change.
@@ -302,7 +302,7 @@ impl<'a> Builder<'a> {
         if size > MAX_BYTES {
             return Err(too_large());
         }
-        let Quote { per_byte, per_transaction, .. } = *self.quote;
+        let CardanoTxParams { per_byte, per_transaction, .. } = *self.quote;
         let size = u64::try_from(size).unwrap_or(u64::MAX);
         let fee = size.checked_mul(per_byte).and_then(|fee| fee.checked_add(per_transaction));
         Ok(fee.ok_or_else(too_much)?)

@@ -3,12 +3,12 @@
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
-    Cardano, Chain, Quote, address,
+    Cardano, Chain, CardanoTxParams, address,
     token::{Unit, unit_of},
     transaction::{Bundle, Input, Output, Transaction},
 };
 use crate::{
-    Context, FAMILIES, Family, Payer, PlanError, Planned, Planner as _, Sender,
+    WalletContext, FAMILIES, ChainFamily, Payer, PlanError, PlannedTx, Planner as _, Sender,
     bitcoin::{CHANGE, tests::coin},
     check::tests::{ApprovedWithdrawal, NOW, refused},
 };
@@ -34,17 +34,17 @@ fn slot(chain: &Chain) -> u64 {
     first + NOW.micros() / 1_000_000 - began
 }
 
-pub(crate) fn quote(network: Network) -> Quote {
+pub(crate) fn quote(network: Network) -> CardanoTxParams {
     let slot = slot(Chain::of(network).unwrap());
-    Quote { per_byte: PER_BYTE, per_transaction: PER_TRANSACTION, per_output_byte: 4_310, slot }
+    CardanoTxParams { per_byte: PER_BYTE, per_transaction: PER_TRANSACTION, per_output_byte: 4_310, slot }
 }
 
 /// A payment, or a cancellation, that spends these UTXOs.
-pub(crate) fn unsigned(context: &Context<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Bytes {
+pub(crate) fn unsigned(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Bytes {
     transaction(context, coins, pays).unsigned().unwrap().into()
 }
 
-fn transaction(context: &Context<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Transaction {
+fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Transaction {
     let network = context.holding.network;
     let protocol = context.key.plan.protocol;
     let key = context.key.public_key.as_slice();
@@ -265,7 +265,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
 fn planned(
     withdrawal: &ApprovedWithdrawal,
     coins: &[Utxo],
-) -> Result<(Planned, Spends), PlanError> {
+) -> Result<(PlannedTx, Spends), PlanError> {
     let key = withdrawal.holding.key;
     let tier = withdrawal.holding.tier;
     let created = Created { network: Network::CARDANO, key, tier };
@@ -284,7 +284,7 @@ fn planned(
     };
     let quote = quote(Network::CARDANO);
     let estimate = crate::Estimate::Succeeds { gas: 0 };
-    Cardano.plan(&payer, withdrawal.request(), &estimate, &crate::Quote::new(&quote))
+    Cardano.plan(&payer, withdrawal.request(), &estimate, &crate::TxParams::new(&quote))
 }
 
 #[test]

@@ -4,13 +4,13 @@
 //! server would, and returns the answer of signers. They must refuse whatever isn't the approved payment.
 
 use super::{
-    Checked, TransferContext, check, check_arrival, check_attempt, check_change,
+    CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,
     check_leaves_change,
 };
 use crate::{
-    Context, Estimate, FAMILIES, Payer, PlanError, Quote, Stuck,
+    WalletContext, Estimate, FAMILIES, Payer, PlanError, TxParams, StuckTransfer,
     bitcoin::{
-        self, Bid, Destination, Lock, Request, SatPerKvb, cancel, child, replace, select,
+        self, FeeBump, Destination, SpendCondition, SelectionRequest, SatPerKvb, cancel, child, replace, select,
         tests::{CHANGE, coin, intent, request, sats},
     },
     cardano, ed25519,
@@ -183,7 +183,7 @@ impl ApprovedWithdrawal {
         &mut self,
         from: AddressPath,
         unsigned: Bytes,
-    ) -> Result<Checked, Refusal> {
+    ) -> Result<CheckedTx, Refusal> {
         self.approve();
         let to = self.intent.wallet;
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
@@ -233,26 +233,26 @@ impl ApprovedWithdrawal {
     }
 
     /// The wallet as families get it.
-    pub(crate) fn of(&self) -> Context<'_> {
+    pub(crate) fn of(&self) -> WalletContext<'_> {
         let from = self.transfer.request().map_or(AddressPath::OWN, TransferRequest::sender);
         let transfer = Some(self.transfer_id());
         let holding = &self.holding;
         let key = &self.key;
         let tokens = &self.tokens;
         let intent = Some(&self.intent);
-        Context { holding, key, tokens, from, transfer, intent }
+        WalletContext { holding, key, tokens, from, transfer, intent }
     }
 
-    fn key_at(&self, path: AddressPath) -> Option<Lock> {
+    fn key_at(&self, path: AddressPath) -> Option<SpendCondition> {
         let chain = bitcoin::Chain::of(self.holding.network).unwrap();
-        Lock::at(chain, self.key.plan.protocol, self.key.public_key.as_slice(), path).ok()
+        SpendCondition::at(chain, self.key.plan.protocol, self.key.public_key.as_slice(), path).ok()
     }
 
     /// A valid payment that the family built. `nonce` is [`NONCE`] or another one.
     fn payment(&self, intent: &Intent, coins: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
-        let context = Context { transfer: Some(transfer), ..self.of() };
+        let context = WalletContext { transfer: Some(transfer), ..self.of() };
         match self.holding.network.funds() {
             FundsModel::Plain => return solana::tests::unsigned(&context, Some(intent)),
             FundsModel::Expiring => return tron::tests::unsigned(&context, intent),
@@ -309,7 +309,7 @@ impl ApprovedWithdrawal {
         let to = Destination::parse(chain, intent.destination.as_str()).unwrap();
         let amount = intent.amount.units().try_into().unwrap();
         let wanted = request(chain, to, amount, coins);
-        let wanted = Request { includes_fee: intent.includes_fee, ..wanted };
+        let wanted = SelectionRequest { includes_fee: intent.includes_fee, ..wanted };
         let plan = select(&wanted).unwrap();
         bitcoin::build(chain, intent, &plan, CHANGE, |path| self.key_at(path)).unwrap()
     }
@@ -326,7 +326,7 @@ impl ApprovedWithdrawal {
         self.transfer.attempts().unwrap()
     }
 
-    fn check(&self) -> Result<Checked, Refusal> {
+    fn check(&self) -> Result<CheckedTx, Refusal> {
         check(&self.case(), NOW)
     }
 
@@ -337,14 +337,14 @@ impl ApprovedWithdrawal {
     }
 
     /// Checks these bytes as the first attempt.
-    pub(crate) fn judge(&mut self, unsigned: Bytes) -> Result<Checked, Refusal> {
+    pub(crate) fn judge(&mut self, unsigned: Bytes) -> Result<CheckedTx, Refusal> {
         self.approve();
         self.record(self.attempt(unsigned));
         self.check()
     }
 
     /// The same, with a fee in the log that is higher than the transaction's by `more`.
-    fn judge_for(&mut self, unsigned: Bytes, more: i128) -> Result<Checked, Refusal> {
+    fn judge_for(&mut self, unsigned: Bytes, more: i128) -> Result<CheckedTx, Refusal> {
         self.approve();
         let attempt = self.attempt(unsigned);
         let fee = Amount::new(attempt.fee.units().checked_add_signed(more).unwrap());
@@ -372,7 +372,7 @@ impl ApprovedWithdrawal {
     }
 }
 
-pub(crate) fn refused(result: Result<Checked, Refusal>, rule: ErrorCode) {
+pub(crate) fn refused(result: Result<CheckedTx, Refusal>, rule: ErrorCode) {
     assert_eq!(result.unwrap_err().rule, rule);
 }
 
@@ -543,7 +543,7 @@ fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
         let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
         holding.addresses.insert(to, DerivedAddress { path, account: None });
-        let receiver = Some(Context { holding: &holding, ..withdrawal.of() });
+        let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
         let attempts = withdrawal.transfer.attempts().unwrap();
         let cancellation_cap = Amount::ZERO;
         let case =
@@ -836,7 +836,7 @@ fn a_cancellation_must_return_everything() {
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         withdrawal.judge(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::of(network) {
-            let bid = Bid { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
+            let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
             let key = |path| withdrawal.key_at(path);
             cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Outputs {
@@ -875,10 +875,10 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     withdrawal.judge(payment).unwrap();
     withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
-    let quote = Quote::new(&bitcoin::Quote { per_kvb: 9_000, floor_per_kvb: 1_000 });
+    let quote = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
         let attempts = withdrawal.transfer.attempts().unwrap();
-        planner.replace(&withdrawal.of(), &Stuck { attempts, returns, cap: sats(CAP) }, &quote)
+        planner.replace(&withdrawal.of(), &StuckTransfer { attempts, returns, cap: sats(CAP) }, &quote)
     };
     for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
@@ -921,7 +921,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let first = withdrawal.spend(chain, &withdrawal.intent, &coins());
     withdrawal.judge(first.to_bytes()).unwrap();
     withdrawal.sign();
-    let bid = Bid { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
+    let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
     let child_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bid| {
         child(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bid)
             .unwrap()
@@ -957,10 +957,10 @@ fn a_child_spends_only_the_change_of_its_parent() {
     refused(withdrawal.check(), ErrorCode::SignerAttemptConsumed);
     (withdrawal.transfer, withdrawal.holding) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
-    let higher = Bid { replaced: Some(first_child.fee().unwrap()), ..bid };
+    let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bid };
     let second_child = child_of(&withdrawal, &first, higher);
     assert!(judge_child(&mut withdrawal, 1, &second_child).0.is_ok());
-    let dearer = Bid { rate: SatPerKvb(20_000), cap: sats(CAP), replaced: first.fee().ok() };
+    let dearer = FeeBump { rate: SatPerKvb(20_000), cap: sats(CAP), replaced: first.fee().ok() };
     let second = replace(&first, &|a| withdrawal.of().path_of(a), false, dearer).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
@@ -1081,7 +1081,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal =
         Some(InternalTransfer { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
-    let receiver = Some(Context { holding: &holding, ..withdrawal.of() });
+    let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
     let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.rule);
@@ -1126,9 +1126,9 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
         spend_next: [].into(),
     };
     let quote = if network.has_tokens() {
-        Quote::new(&cardano::tests::quote(network))
+        TxParams::new(&cardano::tests::quote(network))
     } else {
-        Quote::new(&bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 })
+        TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 })
     };
     let estimate = Estimate::Succeeds { gas: 0 };
     let planned =

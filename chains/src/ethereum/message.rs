@@ -5,7 +5,7 @@
 use super::{
     Chain, Ethereum, SignatureWithParity, address, assemble::sender, keccak256, right_aligned,
 };
-use crate::{Message, Messages, Sender, SigningPayload, TransactionError, family::bad};
+use crate::{Message, MessageScheme, Sender, SigningPayload, TransactionError, family::bad};
 use serde_json::{Value, json};
 use strongroom_domain::{Address, Network};
 
@@ -17,7 +17,7 @@ struct TypedText<'a> {
     fields: Vec<(&'a str, &'a str)>,
 }
 
-impl Messages for Ethereum {
+impl MessageScheme for Ethereum {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let typed = TypedText::of(sender.network, text)?;
         let address = address::address_of(&sender.point()?).map_err(bad)?;

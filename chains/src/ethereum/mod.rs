@@ -21,7 +21,7 @@ pub use address::{address_of, parse_address};
 pub use assemble::{AssembleError, SignedView, decode_signed};
 pub(crate) use assemble::{SignatureWithParity, signer_of, with_parity};
 pub use call::{WrittenCall, write_call};
-pub use plan::Quote;
+pub use plan::EthereumTxParams;
 pub use token::{
     MovedToken, TokenPayment, Transfer, asset_of, build_transfer, read_transfer, transfer,
 };
@@ -29,7 +29,7 @@ pub(crate) use token::{decode as decode_call, encode as encode_call};
 pub use unsigned::{BuildError, Chain, DecodeError, Gas, MIN_GAS, UnsignedTx, build, cancel};
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyError, Payee, Payment, Sender, SignedTx,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payee, Payment, Sender, SignedTx,
     SigningPayload, TransactionError, family::bad, key_address,
 };
 use encoding::Eip1559Fields;
@@ -53,7 +53,7 @@ pub(crate) fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
 #[derive(Clone, Copy, Debug)]
 pub struct Ethereum;
 
-impl Family for Ethereum {
+impl ChainFamily for Ethereum {
     fn namespace(&self) -> &'static str {
         "eip155"
     }
@@ -85,18 +85,18 @@ impl Family for Ethereum {
         60
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let unsigned = parse_unsigned(context.sender(), unsigned)?;
         let payment = payment_of(context, &unsigned)?;
         let cost = unsigned.fee().map_err(bad)?;
         let coins = Amount::new(unsigned.payment.value);
         let max_spent = coins.checked_add(cost).ok_or_else(|| bad(DecodeError::Money))?;
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments: payment.into_iter().collect(),
             cost,
             takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
             sign: vec![SigningPayload::of_hash(context.sender().child(), unsigned.signing_hash())],
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 
@@ -128,7 +128,7 @@ impl Family for Ethereum {
 
 /// Returns what a transaction pays, or what the approved call may take. `None` for a cancellation.
 fn payment_of(
-    context: &Context<'_>,
+    context: &WalletContext<'_>,
     unsigned: &UnsignedTx,
 ) -> Result<Option<Payment>, TransactionError> {
     let network = context.holding.network;
@@ -170,7 +170,7 @@ fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, Tr
 }
 
 /// Refuses to move an item that another address has. Its contract would do that if its owner had allowed it.
-fn check_owner(context: &Context<'_>, owner: Option<&Address>) -> Result<(), TransactionError> {
+fn check_owner(context: &WalletContext<'_>, owner: Option<&Address>) -> Result<(), TransactionError> {
     let Some(owner) = owner else { return Ok(()) };
     let own = key_address(context.key, context.holding.network, context.from).map_err(bad)?;
     if *owner == own {

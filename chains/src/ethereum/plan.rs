@@ -6,7 +6,7 @@ use super::{
     build_transfer, call, cancel, parse_address, write_call,
 };
 use crate::{
-    Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, TransactionError,
+    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
     family::bad, key_address,
 };
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use strongroom_domain::{
 /// What a payment costs now, in wei and gas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct EthereumTxParams {
     /// The base fee per gas of the next block. It is burnt, and can rise by an eighth with each
     /// block.
     pub next_base_fee: u128,
@@ -34,7 +34,7 @@ pub struct Quote {
     pub other_costs: u128,
 }
 
-impl Quote {
+impl EthereumTxParams {
     /// A `max_fee_per_gas` that is enough for about five full blocks in a row: twice the base fee,
     /// plus the priority fee. The sender gets back what isn't needed. `None` on overflow.
     pub fn max_fee(&self) -> Option<u128> {
@@ -57,9 +57,9 @@ impl Planner for Ethereum {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: Quote = quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: EthereumTxParams = quote.read()?;
         let chain = Chain::of(request.intent.network())?;
         payer.check_balances(request, false)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
@@ -87,11 +87,11 @@ impl Planner for Ethereum {
     /// Plans an attempt with the same nonce as the earlier ones.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: Quote = quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: EthereumTxParams = quote.read()?;
         let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
@@ -143,24 +143,24 @@ impl Planner for Ethereum {
         call::selector(function).map(drop)
     }
 
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
-        let quote: Quote = quote.read().ok()?;
+    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
+        let quote: EthereumTxParams = quote.read().ok()?;
         let offered = UnsignedTx::parse(Chain::of(network).ok()?, unsigned.as_slice()).ok()?.gas();
         Some(offered.max_fee < quote.next_base_fee.checked_add(quote.priority_fee)?)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
         payment_fee(quote.read().ok()?)
     }
 
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
-        payment_fee(Quote { gas: quote.gas.saturating_add(TRANSFER_GAS), ..quote })
+    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: EthereumTxParams = quote.read().ok()?;
+        payment_fee(EthereumTxParams { gas: quote.gas.saturating_add(TRANSFER_GAS), ..quote })
     }
 }
 
 /// Returns what is wanted, or what the fee cap allows if that pays the next block's base fee.
-fn gas_within_cap(cap: Amount, quote: Quote, wanted: Gas) -> Result<Gas, PlanError> {
+fn gas_within_cap(cap: Amount, quote: EthereumTxParams, wanted: Gas) -> Result<Gas, PlanError> {
     let gas = Gas::bid(wanted, None, cap).map_err(PlanError::above_fee_cap)?;
     if gas.max_fee < quote.next_base_fee {
         let least = u128::from(gas.limit).saturating_mul(quote.next_base_fee);
@@ -178,7 +178,7 @@ fn gas_limit(used: u64) -> u64 {
 }
 
 /// Returns what is left of a fee cap for gas.
-fn cap_for_gas(cap: Amount, quote: Quote) -> Result<Amount, PlanError> {
+fn cap_for_gas(cap: Amount, quote: EthereumTxParams) -> Result<Amount, PlanError> {
     let reserve = Amount::new(quote.other_costs_reserve());
     cap.checked_sub(reserve).ok_or_else(|| {
         PlanError::AboveFeeCap(format!(
@@ -198,7 +198,7 @@ struct UnpricedPayment<'a> {
 
 impl UnpricedPayment<'_> {
     /// Builds the transaction. If the amount includes the fee, it also includes what is charged besides gas.
-    fn build(&self, gas: Gas, quote: Quote) -> Result<UnsignedTx, PlanError> {
+    fn build(&self, gas: Gas, quote: EthereumTxParams) -> Result<UnsignedTx, PlanError> {
         let Self { chain, sender, intent, tokens, nonce } = *self;
         let from =
             || key_address(sender.key, chain.network, sender.from).map_err(PlanError::impossible);
@@ -221,11 +221,11 @@ impl UnpricedPayment<'_> {
     }
 }
 
-fn planned(unsigned: &UnsignedTx, quote: Quote) -> Result<Planned, PlanError> {
+fn planned(unsigned: &UnsignedTx, quote: EthereumTxParams) -> Result<PlannedTx, PlanError> {
     let fee = unsigned.fee().map_err(PlanError::impossible)?;
     let fee = fee.checked_add(Amount::new(quote.other_costs_reserve()));
     let fee = fee.ok_or_else(|| PlanError::impossible("a fee above 2^128 wei"))?;
-    Ok(Planned { unsigned: unsigned.to_bytes(), fee })
+    Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee })
 }
 
 fn parse(chain: Chain, attempt: &AttemptAuthorised) -> Result<UnsignedTx, PlanError> {
@@ -233,7 +233,7 @@ fn parse(chain: Chain, attempt: &AttemptAuthorised) -> Result<UnsignedTx, PlanEr
 }
 
 /// The fee of a payment to an account without code. `None` on overflow.
-fn payment_fee(quote: Quote) -> Option<Amount> {
+fn payment_fee(quote: EthereumTxParams) -> Option<Amount> {
     let gas = u128::from(gas_limit(quote.gas)).checked_mul(quote.max_fee()?)?;
     gas.checked_add(quote.other_costs_reserve()).map(Amount::new)
 }

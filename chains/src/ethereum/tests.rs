@@ -57,7 +57,7 @@ fn check_signed(
     key: &[u8; 33],
     raw: &strongroom_domain::Bytes,
 ) -> Option<crate::SignedTx> {
-    let signatures = crate::Family::signatures(&super::Ethereum, raw);
+    let signatures = crate::ChainFamily::signatures(&super::Ethereum, raw);
     let assembled = signatures.and_then(|signatures| unsigned.assemble(key, &signatures[0]).ok());
     let checked = unsigned.check_signed(key, raw).ok();
     assert_eq!(checked, assembled.filter(|signed| signed.raw == *raw));

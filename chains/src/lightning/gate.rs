@@ -10,7 +10,7 @@ use strongroom_domain::{Address, Amount, BlockHash, Timestamp, deposit::BlockRef
 /// Returned by `GET /status`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Status {
+pub struct GateStatus {
     /// The chain under the node's channels, as in the CAIP-2 id of its network.
     pub chain: String,
     /// The own address of the wallet whose orders the gate carries out.
@@ -31,12 +31,12 @@ pub struct Status {
 /// Returned by `GET /events/{number}`. Their numbers begin at 1.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Event {
+pub struct GateEvent {
     pub at: BlockRef,
     /// The hash of the event before.
     pub previous: BlockHash,
     /// `None` if an order is done.
-    pub arrival: Option<Arrival>,
+    pub arrival: Option<GateDeposit>,
 }
 
 /// Event 0, before which nothing has happened.
@@ -46,7 +46,7 @@ pub fn beginning() -> BlockRef {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Arrival {
+pub struct GateDeposit {
     /// The wallet's address for which the invoice was made, or the own one for a transaction that paid the node.
     pub to: Address,
     pub amount: Amount,
@@ -57,7 +57,7 @@ pub struct Arrival {
 /// Returned by `POST /orders`, whose body is the signed order, and by `GET /orders/{id}`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Progress {
+pub enum InstructionProgress {
     /// The gate never had this order.
     Unknown,
     /// It can still take effect.
@@ -73,12 +73,12 @@ pub enum Progress {
         cost: Amount,
     },
     /// The order has had no effect so far. If it is submitted again before it expires, the gate tries again.
-    Failed { reason: Failure, message: String },
+    Failed { reason: InstructionFailure, message: String },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Failure {
+pub enum InstructionFailure {
     /// The time in the order is over, so it never takes effect.
     Expired,
     /// The node's channels can't pay so much now.
@@ -109,7 +109,7 @@ pub struct CreatedInvoice {
 /// Returned by `GET /funds`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Funds {
+pub struct GateFunds {
     /// The last event that is included.
     pub at: BlockRef,
     /// Everything that the node has, without what rounding has left over.

@@ -3,7 +3,7 @@
 
 use super::{Lightning, node};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError, ed25519::path_of,
+    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, ed25519::path_of,
     family::bad,
 };
 use bitcoin::{
@@ -21,7 +21,7 @@ const DOMAIN: &[u8] = b"strongroom/lightning-message/1\0";
 /// The bytes that lnd puts before a text, and signs with it.
 const NODE_MESSAGE_PREFIX: &[u8] = b"Lightning Signed Message:";
 
-impl Messages for Lightning {
+impl MessageScheme for Lightning {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let address = hex::encode(sender.ed25519_key().map_err(bad)?).parse().map_err(bad)?;
         let sign = SigningPayload { path: path_of(sender.from), message: encode(text) };
@@ -39,7 +39,7 @@ impl Messages for Lightning {
         let mut key = [0; 32];
         let signature = hex::decode(signature).unwrap_or_default();
         hex::decode_to_slice(address.as_str(), &mut key).is_ok()
-            && TokenPublic::Ed25519(key).verifies(&encode(text), &signature)
+            && DevicePublicKey::Ed25519(key).verifies(&encode(text), &signature)
     }
 
     fn message_standard(&self) -> &'static str {

@@ -15,11 +15,11 @@ mod plan;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use order::{Act, Order, SignedOrder};
-pub use plan::Quote;
+pub use order::{GateAction, GateInstruction, SignedGateInstruction};
+pub use plan::LightningTxParams;
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payable, Payment, Sender,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payable, Payment, Sender,
     SignedTx, SigningPayload, TransactionError,
     bitcoin::Bitcoin,
     ed25519::{self, key_at},
@@ -36,7 +36,7 @@ use strongroom_domain::{
 #[derive(Clone, Copy, Debug)]
 pub struct Lightning;
 
-impl Family for Lightning {
+impl ChainFamily for Lightning {
     fn namespace(&self) -> &'static str {
         "bolt"
     }
@@ -101,8 +101,8 @@ impl Family for Lightning {
         crate::least_payment(asset.network(), asset, to)
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-        let order = Order::parse(unsigned.as_slice())?;
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+        let order = GateInstruction::parse(unsigned.as_slice())?;
         // Under another id, this order and the transfer's others wouldn't exclude each other.
         if context.transfer != Some(order.transfer) {
             return Err(bad("the order is for another transfer"));
@@ -110,7 +110,7 @@ impl Family for Lightning {
         let network = context.holding.network;
         let request = context.intent.and_then(|intent| intent.request.as_ref());
         let (to, amount, receipt) = match (&order.act, request) {
-            (Act::Pay { invoice, .. }, Some(approved)) => {
+            (GateAction::Pay { invoice, .. }, Some(approved)) => {
                 let parsed = invoice::parse(network, invoice.clone()).map_err(bad)?;
                 if parsed.request != *approved {
                     return Err(bad("the order pays another invoice than the approved one"));
@@ -120,29 +120,29 @@ impl Family for Lightning {
                 }
                 (parsed.payee, parsed.amount, parsed.request.id)
             }
-            (Act::Open { peer, amount, .. }, None) => {
+            (GateAction::Open { peer, amount, .. }, None) => {
                 (peer.clone(), *amount, receipt(order.transfer))
             }
-            (Act::Close { channel, .. }, None) => {
+            (GateAction::Close { channel, .. }, None) => {
                 // Closing moves nothing out of the wallet.
                 let to = channel.to_string().parse().map_err(bad)?;
                 (to, Amount::ZERO, receipt(order.transfer))
             }
-            (Act::Return { to, amount, .. }, None) => {
+            (GateAction::Return { to, amount, .. }, None) => {
                 let to =
                     Some(on_chain(network, to.as_str()).map_err(bad)?).filter(|read| read == to);
                 let to = to.ok_or_else(|| bad("the address isn't in its canonical spelling"))?;
                 (to, *amount, receipt(order.transfer))
             }
-            (Act::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
-            (Act::Open { .. } | Act::Close { .. } | Act::Return { .. }, Some(_)) => {
+            (GateAction::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
+            (GateAction::Open { .. } | GateAction::Close { .. } | GateAction::Return { .. }, Some(_)) => {
                 return Err(bad("an invoice was approved, and the order doesn't pay it"));
             }
         };
         let cost = order.act.max_fee();
         let max_spent = amount.checked_add(cost).ok_or_else(|| bad("above 2^128 satoshis"))?;
         let receipt = receipt.parse().map_err(bad)?;
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments: vec![Payment { asset: network.native_asset(), to, amount }],
             cost,
             takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
@@ -152,7 +152,7 @@ impl Family for Lightning {
                 message: order::message(unsigned.as_slice()),
             }],
             id: Some(order::id(unsigned.as_slice()).into()),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 
@@ -164,7 +164,7 @@ impl Family for Lightning {
     ) -> Result<SignedTx, TransactionError> {
         let [signature] = signatures else { return Err(bad("an order has one signature")) };
         let raw = [signature.as_slice(), unsigned.as_slice()].concat();
-        let id = SignedOrder::read(&sender.ed25519_key().map_err(bad)?, &raw)?.id;
+        let id = SignedGateInstruction::read(&sender.ed25519_key().map_err(bad)?, &raw)?.id;
         Ok(SignedTx { raw: raw.into(), id: id.into() })
     }
 
@@ -174,7 +174,7 @@ impl Family for Lightning {
 
     /// Checks that the hash of a payment's preimage is the one in its invoice. Only the payee could know it before.
     fn check_proof(&self, unsigned: &Bytes, block: &BlockRef) -> Result<(), TransactionError> {
-        let Act::Pay { invoice, .. } = Order::parse(unsigned.as_slice())?.act else {
+        let GateAction::Pay { invoice, .. } = GateInstruction::parse(unsigned.as_slice())?.act else {
             return Ok(());
         };
         let hash = invoice::payment_hash(&invoice)?;

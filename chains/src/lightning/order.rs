@@ -1,7 +1,7 @@
 //! Orders, which signers sign for the gate, the program beside the institution's Lightning node. The gate carries
 //! out nothing else.
 
-use crate::{TokenPublic, TransactionError, family::bad};
+use crate::{DevicePublicKey, TransactionError, family::bad};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_domain::{Address, Amount, Timestamp, TransferId, wallet::OutPoint};
@@ -11,17 +11,17 @@ const DOMAIN: &[u8] = b"strongroom/lightning-order/1\0";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Order {
+pub struct GateInstruction {
     pub transfer: TransferId,
     /// The gate doesn't begin the order later. Once begun, it can take a week.
     pub start_before: Timestamp,
-    pub act: Act,
+    pub act: GateAction,
 }
 
 /// Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Act {
+pub enum GateAction {
     /// Pays an invoice (BOLT 11).
     Pay { invoice: String, max_fee: Amount },
     /// Opens a channel to a node. Nothing is pushed to it.
@@ -34,13 +34,13 @@ pub enum Act {
 
 /// An order with the signature of the wallet's key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SignedOrder {
-    pub order: Order,
+pub struct SignedGateInstruction {
+    pub order: GateInstruction,
     /// The hash of the order, without its signature.
     pub id: String,
 }
 
-impl Order {
+impl GateInstruction {
     pub fn encode(&self) -> Result<Vec<u8>, TransactionError> {
         serde_json::to_vec(self).map_err(bad)
     }
@@ -57,7 +57,7 @@ impl Order {
     }
 }
 
-impl Act {
+impl GateAction {
     pub const fn max_fee(&self) -> Amount {
         match self {
             Self::Pay { max_fee, .. }
@@ -77,13 +77,13 @@ pub(super) fn id(order: &[u8]) -> String {
     hex::encode(Sha256::digest(order))
 }
 
-impl SignedOrder {
+impl SignedGateInstruction {
     /// Reads an order, and verifies that the wallet with this public key has signed it.
     pub fn read(key: &[u8; 32], raw: &[u8]) -> Result<Self, TransactionError> {
         let (signature, order) =
             raw.split_first_chunk::<64>().ok_or_else(|| bad("the order has no signature"))?;
-        if TokenPublic::Ed25519(*key).verifies(&message(order), signature) {
-            Ok(Self { order: Order::parse(order)?, id: id(order) })
+        if DevicePublicKey::Ed25519(*key).verifies(&message(order), signature) {
+            Ok(Self { order: GateInstruction::parse(order)?, id: id(order) })
         } else {
             Err(bad("the wallet's key has not signed this order"))
         }

@@ -4,9 +4,9 @@
 //! node, with which a channel is opened, the output of a channel, which is closed, or a Bitcoin address, which gets some
 //! of the node's own funds.
 
-use super::{Act, Lightning, Order, node};
+use super::{GateAction, Lightning, GateInstruction, node};
 use crate::{
-    Context, Estimate, Exclusion, Payer, PlanError, Planned, Planner, Stuck, plan::all_attempts,
+    WalletContext, Estimate, ConflictSet, Payer, PlanError, PlannedTx, Planner, StuckTransfer, plan::all_attempts,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use strongroom_domain::{
 /// The gate's answer about the present, from which orders are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct LightningTxParams {
     /// The gate's clock.
     pub now: Timestamp,
 }
@@ -31,9 +31,9 @@ impl Planner for Lightning {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: &Quote = &quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: &LightningTxParams = &quote.read()?;
         payer.check_balances(request, false)?;
         let planned = order(&request.intent, request.intent.fee_cap, quote)?;
         Ok((planned, Spends::Balance { own_pays_fee: false }))
@@ -43,11 +43,11 @@ impl Planner for Lightning {
     /// wait.
     fn replace(
         &self,
-        _: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: &Quote = &quote.read()?;
+        _: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: &LightningTxParams = &quote.read()?;
         let attempts = stuck.attempts;
         let obstacle = if stuck.cancels()? {
             PlanError::not_yet("nobody can take a Lightning payment back")
@@ -60,10 +60,10 @@ impl Planner for Lightning {
         // The transfer has lapsed when the gate can't begin any of its orders any more.
         let mut expires = None;
         for attempt in all_attempts(attempts) {
-            let order = Order::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
+            let order = GateInstruction::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
             expires = expires.max(Some(order.start_before));
         }
-        let last = Exclusion { uses: BTreeSet::new(), expires };
+        let last = ConflictSet { uses: BTreeSet::new(), expires };
         match last.final_expiry() {
             Some(final_expiry) if quote.now < final_expiry => Err(PlanError::not_yet(format!(
                 "{obstacle}. Its money is available again at {final_expiry}"
@@ -73,13 +73,13 @@ impl Planner for Lightning {
     }
 
     /// Nothing has to be swept, because all of a wallet's addresses share one balance.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::Quote) -> Option<Amount> {
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
         None
     }
 }
 
 /// Plans an order that does what was approved.
-pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &Quote) -> Result<Planned, PlanError> {
+pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &LightningTxParams) -> Result<PlannedTx, PlanError> {
     let to = intent.destination.clone();
     let amount = intent.amount_after_fee(max_fee)?;
     let mut start_before = quote.now.plus_seconds(START_WITHIN_S);
@@ -91,14 +91,14 @@ pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &Quote) -> Result<P
             )));
         }
         start_before = start_before.min(request.expires_at);
-        Act::Pay { invoice: request.text.clone(), max_fee }
+        GateAction::Pay { invoice: request.text.clone(), max_fee }
     } else if node(to.as_str()).is_some() {
-        Act::Open { peer: to, amount, max_fee }
+        GateAction::Open { peer: to, amount, max_fee }
     } else if let Ok(channel) = to.as_str().parse() {
-        Act::Close { channel, max_fee }
+        GateAction::Close { channel, max_fee }
     } else {
-        Act::Return { to, amount, max_fee }
+        GateAction::Return { to, amount, max_fee }
     };
-    let order = Order { transfer: intent.transfer, start_before, act };
-    Ok(Planned { unsigned: order.encode()?.into(), fee: max_fee })
+    let order = GateInstruction { transfer: intent.transfer, start_before, act };
+    Ok(PlannedTx { unsigned: order.encode()?.into(), fee: max_fee })
 }

@@ -2,12 +2,12 @@
 //! share.
 
 use super::{
-    Act, Lightning, Order, Quote, SignedOrder, invoice,
+    GateAction, Lightning, GateInstruction, LightningTxParams, SignedGateInstruction, invoice,
     order::{id, message},
     plan,
 };
 use crate::{
-    AddressError, Context, Family, PlanError, Planner as _, Stuck,
+    AddressError, WalletContext, ChainFamily, PlanError, Planner as _, StuckTransfer,
     check::tests::{ApprovedWithdrawal, NOW, refused},
 };
 use bitcoin::{
@@ -29,18 +29,18 @@ const VALID_S: u64 = 3_600;
 const ORDER_ENDS_AFTER_S: u64 = 300 + 600;
 
 /// An order that returns funds of the node.
-pub(crate) fn unsigned(context: &Context<'_>, pays: &Intent) -> Bytes {
+pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
     // Less than the cap, so that the log could have more.
     let to = pays.destination.clone();
     let max_fee = Amount::new(pays.fee_cap.units() / 2);
     let amount = pays.amount_after_fee(max_fee).unwrap();
-    order(context, Act::Return { to, amount, max_fee }, 300)
+    order(context, GateAction::Return { to, amount, max_fee }, 300)
 }
 
-fn order(context: &Context<'_>, act: Act, within_s: u64) -> Bytes {
+fn order(context: &WalletContext<'_>, act: GateAction, within_s: u64) -> Bytes {
     let transfer = context.transfer.unwrap();
     let start_before = NOW.plus_seconds(within_s);
-    Order { transfer, start_before, act }.encode().unwrap().into()
+    GateInstruction { transfer, start_before, act }.encode().unwrap().into()
 }
 
 /// An invoice of the node whose private key is this number, made at [`NOW`].
@@ -116,7 +116,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     let mut withdrawal = approved(&text);
     let max_fee = withdrawal.intent.fee_cap;
     let pay = |withdrawal: &ApprovedWithdrawal, invoice: &str, within_s| {
-        order(&withdrawal.of(), Act::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
+        order(&withdrawal.of(), GateAction::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
     };
     let honest = pay(&withdrawal, &text, 300);
     assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
@@ -134,7 +134,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     // Money that is approved for an invoice opens no channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
-    let opens = order(&withdrawal.of(), Act::Open { peer, amount, max_fee }, 300);
+    let opens = order(&withdrawal.of(), GateAction::Open { peer, amount, max_fee }, 300);
     refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
     let mut unasked = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&unasked, &text, 300);
@@ -145,7 +145,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
 fn only_the_preimage_proves_a_payment() {
     let invoice = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let withdrawal = approved(&invoice);
-    let paid = order(&withdrawal.of(), Act::Pay { invoice, max_fee: Amount::new(9) }, 300);
+    let paid = order(&withdrawal.of(), GateAction::Pay { invoice, max_fee: Amount::new(9) }, 300);
     let proven =
         |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash: hash.into() });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));
@@ -161,7 +161,7 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
     let order = unsigned(&withdrawal.of(), &withdrawal.intent);
     let signature = key.sign(&message(order.as_slice())).to_bytes();
     let raw = [signature.as_slice(), order.as_slice()].concat();
-    let read = |raw: &[u8]| SignedOrder::read(&key.verifying_key().to_bytes(), raw);
+    let read = |raw: &[u8]| SignedGateInstruction::read(&key.verifying_key().to_bytes(), raw);
     assert_eq!(read(&raw).unwrap().id, id(order.as_slice()));
     for at in 0..raw.len() {
         let mut changed = raw.clone();
@@ -169,7 +169,7 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
         assert!(read(&changed).is_err(), "byte {at}");
     }
     let other = SigningKey::from_bytes(&[4; 32]).verifying_key();
-    assert!(SignedOrder::read(&other.to_bytes(), &raw).is_err());
+    assert!(SignedGateInstruction::read(&other.to_bytes(), &raw).is_err());
     assert!(read(&[]).is_err());
 }
 
@@ -177,17 +177,17 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
 #[test]
 fn another_order_follows_only_while_the_invoice_is_valid() {
     let mut withdrawal = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
-    let at = |seconds| Quote { now: NOW.plus_seconds(seconds) };
+    let at = |seconds| LightningTxParams { now: NOW.plus_seconds(seconds) };
     let first = plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &at(0)).unwrap();
     withdrawal.judge(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
         let stuck =
-            Stuck { attempts: withdrawal.attempts(), returns, cap: withdrawal.intent.fee_cap };
-        Lightning.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&at(seconds)))
+            StuckTransfer { attempts: withdrawal.attempts(), returns, cap: withdrawal.intent.fee_cap };
+        Lightning.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&at(seconds)))
     };
     let second = next(None, 301).unwrap();
     assert_ne!(second.unsigned, first.unsigned);
-    let last = Order::parse(next(None, VALID_S - 1).unwrap().unsigned.as_slice()).unwrap();
+    let last = GateInstruction::parse(next(None, VALID_S - 1).unwrap().unsigned.as_slice()).unwrap();
     assert_eq!(last.start_before, NOW.plus_seconds(VALID_S), "it doesn't outlive its invoice");
     assert_eq!(next(None, VALID_S), Err(PlanError::Lapsed));
     let cancelled = |seconds| next(Some(ReturnPurpose::Cancellation), seconds);
@@ -208,7 +208,7 @@ fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
         (withdrawal.intent.destination, withdrawal.intent.amount) =
             (to.clone(), Amount::new(amount));
         let planned =
-            plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &Quote { now: NOW });
+            plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &LightningTxParams { now: NOW });
         let unsigned = planned.unwrap().unsigned;
         let decoded = Lightning.decode(&withdrawal.of(), &unsigned).unwrap();
         assert_eq!(

@@ -16,13 +16,13 @@ mod token;
 mod transaction;
 
 pub use address::{Key, parse, spell, token_account};
-pub use plan::Quote;
+pub use plan::SolanaTxParams;
 pub use signed::{blockhash, opened_account_indices, receipt};
 pub use token::{asset_of, mint_of};
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payment, Sender, SignedTx,
-    SigningPayload, TokenPublic, TransactionError,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payment, Sender, SignedTx,
+    SigningPayload, DevicePublicKey, TransactionError,
     ed25519::{self, key_at},
     family::{bad, check_count},
 };
@@ -40,7 +40,7 @@ pub struct Solana;
 /// fails if it leaves less in an account, but not nothing.
 const MIN_BALANCE: u128 = 128 * 6_960;
 
-impl Family for Solana {
+impl ChainFamily for Solana {
     fn namespace(&self) -> &'static str {
         "solana"
     }
@@ -76,7 +76,7 @@ impl Family for Solana {
         Ok(if asset.is_native() { Amount::new(MIN_BALANCE) } else { Amount::ZERO })
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let transfer =
             context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
         let own_key = own_key(context.sender())?;
@@ -108,13 +108,13 @@ impl Family for Solana {
             path: if signer == own_key { None } else { ed25519::path_of(context.from) },
             message: unsigned.0.clone(),
         });
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments,
             cost,
             lost_if_failed: transaction.fee()?,
             takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
             sign: sign.collect(),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 
@@ -132,7 +132,7 @@ impl Family for Solana {
         }
         check_count(signatures, signers.len())?;
         let is_valid = |(signer, signature): (&Key, &[u8; 64])| {
-            TokenPublic::Ed25519(*signer).verifies(unsigned.as_slice(), signature)
+            DevicePublicKey::Ed25519(*signer).verifies(unsigned.as_slice(), signature)
         };
         if !signers.iter().zip(signatures).all(is_valid) {
             return Err(bad("a signature does not verify under the key of the address that signs"));
@@ -158,7 +158,7 @@ fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
     key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OWN).map_err(bad)
 }
 
-fn payment(context: &Context<'_>, pays: &Pays) -> Result<Payment, TransactionError> {
+fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, TransactionError> {
     let network = context.holding.network;
     let asset = match &pays.token {
         None => network.native_asset(),

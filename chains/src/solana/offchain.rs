@@ -4,7 +4,7 @@
 
 use super::{Key, Solana, address};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError, ed25519::path_of,
+    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, ed25519::path_of,
     family::bad,
 };
 use bitcoin::base58;
@@ -16,7 +16,7 @@ const START: &[u8; 18] = b"\xffsolana offchain\x01\x01";
 /// The longest base58 text of a signature. Decoding takes quadratic time.
 const MAX_CHARACTERS: usize = 88;
 
-impl Messages for Solana {
+impl MessageScheme for Solana {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let key = sender.ed25519_key().map_err(bad)?;
         let sign = SigningPayload { path: path_of(sender.from), message: encode(&key, text) };
@@ -34,7 +34,7 @@ impl Messages for Solana {
         let signed = short.and_then(|text| base58::decode(text).ok()).unwrap_or_default();
         // Clients' wallets sign the text itself, so both forms are valid.
         let messages = [encode(&key, text), text.as_bytes().to_vec()];
-        messages.iter().any(|message| TokenPublic::Ed25519(key).verifies(message, &signed))
+        messages.iter().any(|message| DevicePublicKey::Ed25519(key).verifies(message, &signed))
     }
 
     fn message_standard(&self) -> &'static str {

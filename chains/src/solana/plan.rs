@@ -12,7 +12,7 @@ use super::{
     transaction::{Mint, Pays, Transaction, cost},
 };
 use crate::{
-    Context, Estimate, Payer, PlanError, Planned, Planner, Stuck, ed25519::key_at, family::bad,
+    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, ed25519::key_at, family::bad,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -23,7 +23,7 @@ use strongroom_domain::{
 /// A node's answer about the present, from which transactions are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct SolanaTxParams {
     /// A recent block, in base58. A transaction that names it is valid for 150 blocks after it.
     pub blockhash: BlockHash,
     /// The price that transactions offer now for each unit of execution, in millionths of a lamport.
@@ -48,9 +48,9 @@ impl Planner for Solana {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: &Quote = &quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: &SolanaTxParams = &quote.read()?;
         let intent = &request.intent;
         let from = request.sender();
         let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
@@ -68,11 +68,11 @@ impl Planner for Solana {
     /// Plans an attempt that creates the same receipt as the earlier ones.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: &Quote = &quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: &SolanaTxParams = &quote.read()?;
         let intent = &stuck.attempts.request.intent;
         let keys = Keys::of(context.key, context.from)?;
         let earlier =
@@ -92,13 +92,13 @@ impl Planner for Solana {
     }
 
     /// A sweep has two signatures: that of the client's address, and that of the wallet's own.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: SolanaTxParams = quote.read().ok()?;
         Some(cost(2, COIN_UNITS, quote.unit_price, quote.rent, false))
     }
 
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
+    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: SolanaTxParams = quote.read().ok()?;
         Some(cost(2, TOKEN_UNITS, quote.unit_price, quote.rent, true))
     }
 }
@@ -120,7 +120,7 @@ impl Keys {
         &self,
         transfer: TransferId,
         token: Option<Mint>,
-        quote: &Quote,
+        quote: &SolanaTxParams,
     ) -> Result<Transaction, PlanError> {
         let blockhash = address::decode(quote.blockhash.as_str());
         let blockhash = blockhash
@@ -174,7 +174,7 @@ fn pay(
     intent: &Intent,
     from: Key,
     offer: &Offer,
-) -> Result<Planned, PlanError> {
+) -> Result<PlannedTx, PlanError> {
     let offered = offer.add_to(draft)?;
     let arrives = intent.amount_after_fee(offered.cost()?)?;
     let amount = u64::try_from(arrives.units())
@@ -184,8 +184,8 @@ fn pay(
     planned(&Transaction { pays: Some(Pays { from, to, amount, token }), ..offered })
 }
 
-fn planned(transaction: &Transaction) -> Result<Planned, PlanError> {
-    Ok(Planned { unsigned: transaction.encode()?.into(), fee: transaction.cost()? })
+fn planned(transaction: &Transaction) -> Result<PlannedTx, PlanError> {
+    Ok(PlannedTx { unsigned: transaction.encode()?.into(), fee: transaction.cost()? })
 }
 
 /// Checks that the address that pays the network keeps either nothing or what each account must have.

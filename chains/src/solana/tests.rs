@@ -11,7 +11,7 @@ use super::{
     transaction::{Mint, Pays, Transaction},
 };
 use crate::{
-    Context, FAMILIES, Family, Sender,
+    WalletContext, FAMILIES, ChainFamily, Sender,
     check::tests::{ApprovedWithdrawal, refused},
     ed25519::{self, key_at},
 };
@@ -23,12 +23,12 @@ use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, ErrorCode, 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
 /// A payment, or a cancellation.
-pub(crate) fn unsigned(context: &Context<'_>, pays: Option<&Intent>) -> Bytes {
+pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>) -> Bytes {
     transaction(context, pays).encode().unwrap().into()
 }
 
 /// The transaction that the planner would make.
-fn transaction(context: &Context<'_>, pays: Option<&Intent>) -> Transaction {
+fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transaction {
     let network = context.holding.network;
     let own = own_key(context.sender()).unwrap();
     let protocol = context.key.plan.protocol;
@@ -242,7 +242,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
         withdrawal.intent.fee_cap = Amount::new(10_000_000);
         // The reservation covers the fee.
         withdrawal.reserve_coins(20_000_000);
-        let context = Context { from: CLIENT, ..withdrawal.of() };
+        let context = WalletContext { from: CLIENT, ..withdrawal.of() };
         let honest = transaction(&context, Some(&withdrawal.intent));
         let own = honest.own;
         let client = honest.pays.as_ref().unwrap().from;

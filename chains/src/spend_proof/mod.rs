@@ -5,8 +5,8 @@
 //! that has no address.
 
 use crate::{
-    TokenPublic,
-    bitcoin::multisig::Places,
+    DevicePublicKey,
+    bitcoin::multisig::CosignerSet,
     frost::{GroupKey, KeyPath, verify},
     threshold::SigningPayload,
 };
@@ -94,7 +94,7 @@ pub fn verify_proof(
         let is_valid = is_valid.ok_or(SpendProofError::Key { protocol })?;
         return if is_valid { Ok(()) } else { Err(SpendProofError::Signature { place: 1 }) };
     }
-    let places = Places::of_key(active).map_err(|_| SpendProofError::Key { protocol })?;
+    let places = CosignerSet::of_key(active).map_err(|_| SpendProofError::Key { protocol })?;
     let wanted = places.descriptor.keys().len();
     if wanted != actual {
         return Err(SpendProofError::Count { wanted, actual });
@@ -113,12 +113,12 @@ fn is_signed(active: &ActiveKey, epoch: u32, digest: &[u8; 32], signature: &Byte
         return Some(signature.array().is_some_and(|signed| verify(&key, digest, &signed).is_ok()));
     }
     let public = if protocol == Protocol::Dkls23Secp256k1 {
-        TokenPublic::Secp256k1(child()?.to_bytes())
+        DevicePublicKey::Secp256k1(child()?.to_bytes())
     } else if protocol == Protocol::FrostEd25519 {
         // See `payload`: the group key itself signs, like a device's key.
-        TokenPublic::parse(Protocol::VaultEd25519, &active.public_key).ok()?
+        DevicePublicKey::parse(Protocol::VaultEd25519, &active.public_key).ok()?
     } else {
-        TokenPublic::parse(protocol, &active.public_key).ok()?
+        DevicePublicKey::parse(protocol, &active.public_key).ok()?
     };
     Some(public.verifies(digest, signature.as_slice()))
 }

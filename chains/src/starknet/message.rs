@@ -9,7 +9,7 @@ use super::{
     spell,
 };
 use crate::{
-    Message, Messages, Sender, SigningPayload, TransactionError,
+    Message, MessageScheme, Sender, SigningPayload, TransactionError,
     ethereum::{SignatureWithParity, signer_of},
     family::bad,
 };
@@ -18,7 +18,7 @@ use strongroom_domain::{Address, Network};
 
 const DOMAIN: &str = "Strongroom";
 
-impl Messages for Starknet {
+impl MessageScheme for Starknet {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let account = account(sender)?;
         let hash = hash(&account.chain, &account.address, text);

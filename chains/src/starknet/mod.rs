@@ -17,12 +17,12 @@ mod transaction;
 
 pub use address::{parse, spell};
 pub use hash::{Word, keccak};
-pub use plan::Quote;
+pub use plan::StarknetTxParams;
 pub use signed::{AccountDeployment, Submission, felt, submission, trial};
 pub use token::{asset_of, contract};
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyError, Payment, Sender, SignedTx, SigningPayload,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payment, Sender, SignedTx, SigningPayload,
     TransactionError,
     ethereum::with_parity,
     family::{bad, check_count},
@@ -35,7 +35,7 @@ use transaction::{Pays, Transaction};
 #[derive(Clone, Copy, Debug)]
 pub struct Starknet;
 
-impl Family for Starknet {
+impl ChainFamily for Starknet {
     fn namespace(&self) -> &'static str {
         "starknet"
     }
@@ -61,7 +61,7 @@ impl Family for Starknet {
         9004
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let network = context.holding.network;
         let account = account(context.sender())?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
@@ -78,13 +78,13 @@ impl Family for Starknet {
             payments.push(Payment { asset, to: spell(&to).map_err(bad)?, amount });
         }
         let sign = |hash| SigningPayload::of_hash(context.sender().child(), hash);
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments,
             cost,
             takes: [(SingleUse::Nonce(transaction.ledger_nonce()), strk_spent)].into(),
             sign: transaction.messages(&account).into_iter().map(sign).collect(),
             id: Some(hex::encode(transaction.hash(&account)).into()),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 

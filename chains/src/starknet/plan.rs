@@ -7,7 +7,7 @@ use super::{
     transaction::{self, Bound, Bounds, Transaction, cost},
 };
 use crate::{
-    Context, Estimate, Payer, Payment, PlanError, Planned, Planner, Sender, Stuck, family::bad,
+    WalletContext, Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer, family::bad,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -17,7 +17,7 @@ use strongroom_domain::{
 /// The last block's prices for a unit of each resource, in fri.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct StarknetTxParams {
     /// For messages to L1. Payments use none, but must allow the price.
     pub l1_gas: u128,
     /// For computation.
@@ -46,9 +46,9 @@ impl Planner for Starknet {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: &Quote = &quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: &StarknetTxParams = &quote.read()?;
         payer.check_balances(request, false)?;
         // The node tries payments without checking a signature, so `ACCOUNT_GAS` is added for that below. A quarter
         // more, because the contract's state can change before the payment arrives.
@@ -74,11 +74,11 @@ impl Planner for Starknet {
     /// Plans an attempt with the same nonce as the earlier ones.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: &Quote = &quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: &StarknetTxParams = &quote.read()?;
         let sender = context.sender();
         let account = account(sender).map_err(PlanError::not_yet)?;
         let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
@@ -97,19 +97,19 @@ impl Planner for Starknet {
         offer.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
     }
 
-    fn is_outbid(&self, _: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
-        let quote: Quote = quote.read().ok()?;
+    fn is_outbid(&self, _: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
+        let quote: StarknetTxParams = quote.read().ok()?;
         let offered = transaction::bounds(unsigned.as_slice())?;
         let block_prices = [quote.l1_gas, quote.l2_gas, quote.l1_data_gas];
         Some(offered.iter().zip(block_prices).any(|(bound, price)| bound.price < price))
     }
 
     /// A sweep may be the address's first payment, which comes with the deployment of its account.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
         self.token_sweep_fee(quote)
     }
 
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
+    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
         cost(&bounds(&quote.read().ok()?, ACCOUNT_GAS, OFFER_PERCENT)?, true)
     }
 }
@@ -123,7 +123,7 @@ fn raised(price: u128) -> u128 {
 
 /// The resources that a transaction may use, and the prices that it may pay for them.
 struct Offer<'a> {
-    quote: &'a Quote,
+    quote: &'a StarknetTxParams,
     /// L2 gas.
     gas: u64,
     nonce: u64,
@@ -164,7 +164,7 @@ impl Offer<'_> {
         &self,
         sender: Sender<'_>,
         paid: Option<(&Intent, &Tokens)>,
-    ) -> Result<Planned, PlanError> {
+    ) -> Result<PlannedTx, PlanError> {
         let bounds = self.bounds()?;
         let account = account(sender).map_err(PlanError::impossible)?;
         let draft = Transaction { nonce: self.nonce, bounds, pays: None };
@@ -176,11 +176,11 @@ impl Offer<'_> {
             token::pays(&payment, tokens).map_err(PlanError::impossible)
         });
         let transaction = Transaction { pays: pays.transpose()?, ..draft };
-        Ok(Planned { unsigned: transaction.encode(&account).into(), fee })
+        Ok(PlannedTx { unsigned: transaction.encode(&account).into(), fee })
     }
 }
 
-fn bounds(quote: &Quote, gas: u64, percent: u128) -> Option<Bounds> {
+fn bounds(quote: &StarknetTxParams, gas: u64, percent: u128) -> Option<Bounds> {
     let bound_at = |max_amount, price: u128| {
         Some(Bound { max_amount, price: price.checked_mul(percent)?.checked_div(100)? })
     };

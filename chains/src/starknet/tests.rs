@@ -3,12 +3,12 @@
 //! vectors come from.
 
 use super::{
-    AccountDeployment, Quote, Starknet, account, signed, submission, token,
+    AccountDeployment, StarknetTxParams, Starknet, account, signed, submission, token,
     transaction::{Bound, Pays, Transaction},
     trial,
 };
 use crate::{
-    AddressError, Context, Family, Payment, PlanError, Planner as _, Stuck, address_of,
+    AddressError, WalletContext, ChainFamily, Payment, PlanError, Planner as _, StuckTransfer, address_of,
     check::tests::{ApprovedWithdrawal, NONCE, refused, sign},
     parse_address, parse_token,
 };
@@ -23,7 +23,7 @@ use strongroom_domain::{
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
 /// A payment, or a cancellation, with this nonce of the ledger.
-pub(crate) fn unsigned(context: &Context<'_>, pays: Option<&Intent>, ledger_nonce: u64) -> Bytes {
+pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>, ledger_nonce: u64) -> Bytes {
     let at = |max_amount, price| Bound { max_amount, price };
     let bounds = [at(0, 50), at(20_000, 40), at(100, 1)];
     let draft = Transaction { nonce: ledger_nonce + 1, bounds, pays: None };
@@ -158,7 +158,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     }
     // The client's address pays for its own moves.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
-    let of_client = Context { from: CLIENT, ..withdrawal.of() };
+    let of_client = WalletContext { from: CLIENT, ..withdrawal.of() };
     let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
     let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
@@ -190,10 +190,10 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
     withdrawal.judge(first).unwrap();
-    let quote = Quote { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
+    let quote = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, cap| {
-        let stuck = Stuck { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
-        Starknet.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&quote))
+        let stuck = StuckTransfer { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
+        Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.
@@ -208,7 +208,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
         }
         assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveFeeCap(_))));
     }
-    let quote = |l2_gas| crate::Quote::new(&Quote { l2_gas, ..quote });
+    let quote = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..quote });
     let current = &withdrawal.attempts().current.unsigned;
     for (price, is_outbid) in [(40, false), (41, true)] {
         let result = Starknet.is_outbid(Network::STARKNET, current, &quote(price));

@@ -6,7 +6,7 @@
 use k256::{Scalar, ecdsa::Signature, elliptic_curve::PrimeField as _};
 
 use super::{ByParticipant, CombineError, SigningPayload};
-use crate::{TokenPublic, frost::GroupKey};
+use crate::{DevicePublicKey, frost::GroupKey};
 
 /// The length of a partial signature: *x* ‖ *u* ‖ *w*, where *x* is the nonce point's X coordinate.
 pub const PARTIAL_SIGNATURE_BYTES: usize = 96;
@@ -79,5 +79,5 @@ fn verifies(
         Some(path) => key.child(path).map_err(damaged)?.to_bytes(),
         None => key.to_bytes(),
     };
-    Ok(TokenPublic::Secp256k1(point).verifies(&hash, signature))
+    Ok(DevicePublicKey::Secp256k1(point).verifies(&hash, signature))
 }

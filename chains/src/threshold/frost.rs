@@ -6,7 +6,7 @@
 
 use super::{ByParticipant, CombineError, PublicKey, SigningPayload};
 use crate::{
-    TokenPublic, ed25519,
+    DevicePublicKey, ed25519,
     frost::{GroupKey, KeyPath, verify},
 };
 use frost_core::{
@@ -79,7 +79,7 @@ impl Suite for Ed25519 {
 
     fn verifies(public_key: &[u8], payload: &SigningPayload, signature: &[u8; 64]) -> bool {
         let key = public_key.try_into().ok().and_then(|key| ed25519::child(key, payload.path).ok());
-        key.is_some_and(|key| TokenPublic::Ed25519(key).verifies(&payload.message, signature))
+        key.is_some_and(|key| DevicePublicKey::Ed25519(key).verifies(&payload.message, signature))
     }
 }
 

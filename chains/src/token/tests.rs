@@ -3,7 +3,7 @@
 
 use strongroom_domain::{Bytes, key::Protocol};
 
-use super::TokenPublic;
+use super::DevicePublicKey;
 
 /// The message that OpenSSL signed.
 const MESSAGE: &[u8; 32] = b"strongroom token vectors digest!";
@@ -56,8 +56,8 @@ fn bytes(hex: &str) -> Bytes {
     Bytes(hex::decode(hex).unwrap())
 }
 
-fn public(protocol: Protocol, hex: &str) -> TokenPublic {
-    let parsed = TokenPublic::parse(protocol, &bytes(hex)).unwrap();
+fn public(protocol: Protocol, hex: &str) -> DevicePublicKey {
+    let parsed = DevicePublicKey::parse(protocol, &bytes(hex)).unwrap();
     assert_eq!(parsed.to_bytes(), bytes(hex));
     assert!(protocol.is_public_key(&parsed.to_bytes()));
     parsed
@@ -91,7 +91,7 @@ fn an_rsa_signature_is_pss_with_sha_256_and_a_salt_of_32_bytes() {
 fn an_rsa_key_has_2048_bits_and_the_exponent_65537() {
     let good = hex::decode(RSA).unwrap();
     let refused = |bytes: Vec<u8>| {
-        assert!(TokenPublic::parse(Protocol::Pkcs11Rsa2048, &Bytes(bytes)).is_err());
+        assert!(DevicePublicKey::parse(Protocol::Pkcs11Rsa2048, &Bytes(bytes)).is_err());
     };
     let changed = |place: usize, to: u8| {
         let mut bytes = good.clone();
@@ -126,7 +126,7 @@ fn an_ed25519_signature_has_one_form() {
         assert!(!key.verifies(MESSAGE, wrong));
     }
     // Without strict checks, a key of small order accepts a signature of zeros for every message.
-    let small = TokenPublic::Ed25519([0; 32]);
+    let small = DevicePublicKey::Ed25519([0; 32]);
     assert!(!small.verifies(MESSAGE, &[0; 64]));
 }
 
@@ -158,15 +158,15 @@ fn a_point_is_on_the_curve_of_its_protocol() {
     for protocol in [Protocol::Pkcs11Secp256k1, Protocol::Pkcs11P256] {
         let refused = [off.as_str(), "", "00", &format!("04{}", "11".repeat(64))];
         for bad in refused {
-            assert!(TokenPublic::parse(protocol, &bytes(bad)).is_err(), "{bad}");
+            assert!(DevicePublicKey::parse(protocol, &bytes(bad)).is_err(), "{bad}");
         }
     }
     // y = 2 is on no point of edwards25519.
     let off = format!("02{}", "00".repeat(31));
-    assert!(TokenPublic::parse(Protocol::Pkcs11Ed25519, &bytes(&off)).is_err());
+    assert!(DevicePublicKey::parse(Protocol::Pkcs11Ed25519, &bytes(&off)).is_err());
     for protocol in Protocol::ALL {
         if !protocol.name().starts_with("pkcs11-") && protocol != Protocol::VaultEd25519 {
-            assert!(TokenPublic::parse(protocol, &bytes(P256)).is_err());
+            assert!(DevicePublicKey::parse(protocol, &bytes(P256)).is_err());
         }
     }
 }

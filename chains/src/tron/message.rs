@@ -3,13 +3,13 @@
 
 use super::{Tron, address};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TransactionError,
+    Message, MessageScheme, Sender, SigningPayload, TransactionError,
     ethereum::{SignatureWithParity, account_of, keccak256, signer_of},
     family::bad,
 };
 use strongroom_domain::{Address, Network};
 
-impl Messages for Tron {
+impl MessageScheme for Tron {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let account = account_of(&sender.point()?).map_err(bad)?;
         let sign = SigningPayload::of_hash(sender.child(), hash(text));

@@ -13,12 +13,12 @@ mod transaction;
 mod wire;
 
 pub use address::{Account, parse, spell};
-pub use plan::Quote;
+pub use plan::TronTxParams;
 pub use token::{TokenMovement, asset_of, contract, moves};
 pub use transaction::expires_ms;
 
 use crate::{
-    AddressError, Context, Decoded, Family, KeyError, Payee, Payment, Sender, SignedTx,
+    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payee, Payment, Sender, SignedTx,
     SigningPayload, TransactionError, ethereum::account_of, family::bad,
 };
 use strongroom_domain::{
@@ -30,7 +30,7 @@ use transaction::Transaction;
 #[derive(Clone, Copy, Debug)]
 pub struct Tron;
 
-impl Family for Tron {
+impl ChainFamily for Tron {
     fn namespace(&self) -> &'static str {
         "tron"
     }
@@ -61,7 +61,7 @@ impl Family for Tron {
         195
     }
 
-    fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
+    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
         let transfer =
             context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
         let parsed = Transaction::parse(unsigned.as_slice())?;
@@ -84,7 +84,7 @@ impl Family for Tron {
         let trx_spent = trx_paid.checked_add(cost);
         let trx_spent = trx_spent.ok_or_else(|| bad("payment and fee are above 2^128 sun"))?;
         let txid = Txid::from(hex::encode(id));
-        Ok(Decoded {
+        Ok(DecodedTx {
             payments: vec![payment],
             cost,
             // A payment of TRX that would fail gets into no block.
@@ -94,7 +94,7 @@ impl Family for Tron {
             expires: Some(Timestamp::from_micros(parsed.expires_ms.saturating_mul(1_000))),
             sign: vec![SigningPayload::of_hash(context.sender().child(), id)],
             id: Some(txid),
-            ..Decoded::default()
+            ..DecodedTx::default()
         })
     }
 

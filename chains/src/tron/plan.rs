@@ -10,7 +10,7 @@ use super::{
     transaction::{COINS_COST, Call, LENGTH_COST, Transaction, mark},
 };
 use crate::{
-    Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, plan::all_attempts,
+    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, plan::all_attempts,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -20,7 +20,7 @@ use strongroom_domain::{
 /// A node's answer about the present, from which transactions are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Quote {
+pub struct TronTxParams {
     /// The id of the last final block, which begins with its number: 64 hexadecimal digits.
     pub block: BlockHash,
     /// When that block was made, in milliseconds since 1970.
@@ -42,9 +42,9 @@ impl Planner for Tron {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        let quote: &Quote = &quote.read()?;
+        quote: &crate::TxParams,
+    ) -> Result<(PlannedTx, Spends), PlanError> {
+        let quote: &TronTxParams = &quote.read()?;
         payer.check_balances(request, false)?;
         let energy = estimate.gas()?;
         let intent = &request.intent;
@@ -70,11 +70,11 @@ impl Planner for Tron {
     /// Plans an attempt after all earlier ones have expired.
     fn replace(
         &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        let quote: &Quote = &quote.read()?;
+        context: &WalletContext<'_>,
+        stuck: &StuckTransfer<'_>,
+        quote: &crate::TxParams,
+    ) -> Result<PlannedTx, PlanError> {
+        let quote: &TronTxParams = &quote.read()?;
         let intent = &stuck.attempts.request.intent;
         let earlier = all_attempts(stuck.attempts);
         let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
@@ -95,12 +95,12 @@ impl Planner for Tron {
         pay(context.sender(), intent, context.tokens, max_fees, quote)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::Quote) -> Option<Amount> {
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
         Some(Amount::new(COINS_COST.into()))
     }
 
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
-        let quote: Quote = quote.read().ok()?;
+    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
+        let quote: TronTxParams = quote.read().ok()?;
         let energy = TRANSFER_ENERGY.saturating_mul(quote.energy_price);
         Some(Amount::new(energy.saturating_add(LENGTH_COST).into()))
     }
@@ -119,8 +119,8 @@ fn pay(
     intent: &Intent,
     tokens: &Tokens,
     max_fees: MaxFees,
-    quote: &Quote,
-) -> Result<Planned, PlanError> {
+    quote: &TronTxParams,
+) -> Result<PlannedTx, PlanError> {
     let network = intent.network();
     let token = if intent.asset.is_native() {
         None
@@ -146,11 +146,11 @@ fn pay(
         return Err(PlanError::AboveFeeCap(reason));
     }
     let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
-    Ok(Planned { unsigned: paid.encode()?.into(), fee })
+    Ok(PlannedTx { unsigned: paid.encode()?.into(), fee })
 }
 
 /// The reference to a block in a transaction: the last two bytes of its number, and eight bytes of its id.
-fn block(quote: &Quote) -> Option<([u8; 2], [u8; 8])> {
+fn block(quote: &TronTxParams) -> Option<([u8; 2], [u8; 8])> {
     let mut id = [0; 32];
     hex::decode_to_slice(quote.block.as_str(), &mut id).ok()?;
     let (number, rest) = id.split_first_chunk::<8>()?;

@@ -3,11 +3,11 @@
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
-    Quote, Tron, address, expires_ms, token,
+    TronTxParams, Tron, address, expires_ms, token,
     transaction::{self, Call, Transaction, mark},
 };
 use crate::{
-    Context, Family, PlanError, Planner as _, Sender,
+    WalletContext, ChainFamily, PlanError, Planner as _, Sender,
     check::tests::{ApprovedWithdrawal, NOW, refused, sign},
     spend_proof,
 };
@@ -19,12 +19,12 @@ const CLIENT: AddressPath = AddressPath::deposit(1);
 const FEE_LIMIT: u64 = 1_000_000;
 
 /// A payment that is valid for an hour.
-pub(crate) fn unsigned(context: &Context<'_>, pays: &Intent) -> Bytes {
+pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
     until(context, pays, NOW.plus_seconds(3_600))
 }
 
 /// A payment that expires at this time.
-pub(crate) fn until(context: &Context<'_>, pays: &Intent, expires: Timestamp) -> Bytes {
+pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timestamp) -> Bytes {
     let network = context.holding.network;
     let token = context.tokens.get(pays.asset);
     let contract = token.map(|token| token::contract(network, token).unwrap());
@@ -130,7 +130,7 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let wrong = unsigned(&withdrawal.of(), &Intent { asset: other, ..withdrawal.intent.clone() });
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // The client's address pays for its own moves.
-    let moved = unsigned(&Context { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
+    let moved = unsigned(&WalletContext { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
     let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
     refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
@@ -143,7 +143,7 @@ fn no_two_transfers_have_the_same_transaction() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other_transaction =
-        unsigned(&Context { transfer: Some(other), ..withdrawal.of() }, &withdrawal.intent);
+        unsigned(&WalletContext { transfer: Some(other), ..withdrawal.of() }, &withdrawal.intent);
     assert_ne!(other_transaction, unsigned(&withdrawal.of(), &withdrawal.intent));
     refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
 }
@@ -155,10 +155,10 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     withdrawal.judge(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
-        let quote = Quote { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
+        let quote = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
         let attempts = withdrawal.attempts();
-        let stuck = crate::Stuck { attempts, returns, cap: withdrawal.intent.fee_cap };
-        Tron.replace(&withdrawal.of(), &stuck, &crate::Quote::new(&quote))
+        let stuck = crate::StuckTransfer { attempts, returns, cap: withdrawal.intent.fee_cap };
+        Tron.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);
     for returns in [None, cancels] {

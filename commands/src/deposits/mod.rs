@@ -52,7 +52,7 @@ use strongroom_domain::{
     missing_observers,
     observation::ChainFact,
 };
-use strongroom_rpc::{AddressIndex, Arrival, Block, ChainNode, NodeError};
+use strongroom_rpc::{AddressIndex, IncomingPayment, ScannedBlock, ChainNode, NodeError};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -146,7 +146,7 @@ fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> boo
 
 /// Whether an open difference may include a new deposit of this block. Until people have decided about it, the domain
 /// refuses that deposit, so the block must be read again.
-fn is_disputed(state: &State, network: Network, block: &Block, index: &AddressIndex) -> bool {
+fn is_disputed(state: &State, network: Network, block: &ScannedBlock, index: &AddressIndex) -> bool {
     let may_be_included = |DepositSeen { wallet, asset, place, .. }: DepositSeen| {
         !is_recorded(state, network, &place, block.at.height)
             && state.reconciliation.must_wait_for_decision(wallet, asset, block.at.height)
@@ -455,11 +455,11 @@ impl Reader<'_> {
         if are_all_read && !is_tip { Err(chain_changed()) } else { Ok(are_all_read) }
     }
 
-    fn is_disputed(&self, block: &Block, index: &AddressIndex) -> bool {
+    fn is_disputed(&self, block: &ScannedBlock, index: &AddressIndex) -> bool {
         self.bus().read(|state| is_disputed(state, self.network, block, index))
     }
 
-    fn has_new_deposits(&self, block: &Block) -> bool {
+    fn has_new_deposits(&self, block: &ScannedBlock) -> bool {
         let mut places = block.arrivals.iter().map(|arrival| &arrival.place);
         self.bus().read(|state| {
             places.any(|place| !is_recorded(state, self.network, place, block.at.height))
@@ -467,7 +467,7 @@ impl Reader<'_> {
     }
 
     /// Records what a block pays to us, and watches these deposits for reorganisations.
-    async fn record_block(&self, memory: &mut ChainMemory, block: &Block) -> Result<(), StepError> {
+    async fn record_block(&self, memory: &mut ChainMemory, block: &ScannedBlock) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
         for id in self.record_deposits(block, &memory.index).await? {
             memory.recent.insert(block.at.height, id);
@@ -536,14 +536,14 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn read_block(&self, height: u64, index: &mut AddressIndex) -> Result<Block, StepError> {
+    async fn read_block(&self, height: u64, index: &mut AddressIndex) -> Result<ScannedBlock, StepError> {
         index.read_block(self.bus(), self.node, height).await?.ok_or_else(chain_changed)
     }
 
     /// Records what a block pays to us, and returns the recorded deposits.
     async fn record_deposits(
         &self,
-        block: &Block,
+        block: &ScannedBlock,
         index: &AddressIndex,
     ) -> Result<Vec<DepositId>, StepError> {
         let arrivals = block.arrivals.iter();
@@ -557,11 +557,11 @@ impl Reader<'_> {
     /// Records a payment to one of our addresses. Returns its id if it is a deposit that the log has now.
     async fn record_deposit(
         &self,
-        arrival: &Arrival,
+        arrival: &IncomingPayment,
         at: &BlockRef,
         index: &AddressIndex,
     ) -> Result<Option<DepositId>, StepError> {
-        let Arrival { asset, place, .. } = arrival;
+        let IncomingPayment { asset, place, .. } = arrival;
         let Some(seen) = self.bus().read(|state| index.deposit(state, arrival, at)) else {
             return Ok(None);
         };

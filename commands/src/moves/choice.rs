@@ -169,7 +169,7 @@ impl Choosing<'_> {
         };
         let max_cost = self.max_cost();
         let own_pays = planner(self.holding.network)
-            .is_ok_and(strongroom_chains::Family::own_address_pays_for_tokens);
+            .is_ok_and(strongroom_chains::ChainFamily::own_address_pays_for_tokens);
         let gas = if own_pays { own_free } else { address_free };
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
             None => Choice::TooExpensive,

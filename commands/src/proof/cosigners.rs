@@ -11,7 +11,7 @@ use super::{
 use futures::future::join_all;
 use strongroom_chains::{
     Sender,
-    bitcoin::multisig::{Partial, Places, UnsignedTx},
+    bitcoin::multisig::{PartialSignatures, CosignerSet, UnsignedTx},
     spend_proof::verify_cosigner,
 };
 use strongroom_domain::{
@@ -38,7 +38,7 @@ impl Proofs {
         active: &ActiveKey,
         text: &str,
     ) -> Result<(), Stop> {
-        let places = Places::of_key(active).map_err(wait)?;
+        let places = CosignerSet::of_key(active).map_err(wait)?;
         let count = places.descriptor.keys().len();
         let key = active.plan.key;
         if let Some(signatures) = all_signatures(active, count) {
@@ -69,7 +69,7 @@ impl Proofs {
     async fn record_signatures(
         &self,
         active: &ActiveKey,
-        places: &Places,
+        places: &CosignerSet,
         text: &str,
     ) -> Result<Option<String>, Stop> {
         let missing: Vec<(SignerId, usize)> = places
@@ -107,11 +107,11 @@ impl Proofs {
         text: &str,
     ) -> Result<String, Stop> {
         let unsigned = UnsignedTx::of_message(sender, text).map_err(wait)?;
-        let places = Places::of_key(sender.key).map_err(wait)?;
+        let places = CosignerSet::of_key(sender.key).map_err(wait)?;
         let cosigners: Vec<_> =
             places.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
-        let verify = |place: usize, signature: Bytes| -> Result<Partial, String> {
-            let partial = Partial { place, signatures: signature.array().into_iter().collect() };
+        let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, String> {
+            let partial = PartialSignatures { place, signatures: signature.array().into_iter().collect() };
             unsigned.check_partial(&partial).map_err(|error| error.to_string())?;
             Ok(partial)
         };
@@ -163,7 +163,7 @@ fn all_signatures(active: &ActiveKey, count: usize) -> Option<Vec<Bytes>> {
     (0..count).map(|place| active.parts.get(&number(place)).cloned()).collect()
 }
 
-fn cosigner_name(places: &Places, place: usize) -> String {
+fn cosigner_name(places: &CosignerSet, place: usize) -> String {
     match (places.name(place), places.signer(place)) {
         (Some(name), _) => format!("cosigner {name}"),
         (None, Some(signer)) => format!("signer {signer}"),

@@ -5,7 +5,7 @@
 use super::{Transfers, plan::build_first_attempt, trusted_holders};
 use crate::worker::{Next, StepError, Wait, after};
 use std::collections::BTreeSet;
-use strongroom_chains::{Estimate, Payer, Planned, Quote, planner};
+use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
     Command, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
@@ -25,7 +25,7 @@ pub(super) struct Gathering {
 
 /// Whether the rules let a transfer join a batch, and it would do no harm there. Others would pay the fee of one whose
 /// cap is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
-fn suits_batch(state: &State, id: TransferId, quote: &Quote) -> Option<bool> {
+fn suits_batch(state: &State, id: TransferId, quote: &TxParams) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
     let holding = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&holding.key)?.active().ok()?;
@@ -45,7 +45,7 @@ impl Transfers {
         &self,
         id: TransferId,
         request: &TransferRequest,
-        quote: &Quote,
+        quote: &TxParams,
     ) -> Result<Option<Next>, StepError> {
         let wallet = request.intent.wallet;
         let Some(delay) = self.nodes.batch_delays.get(&request.intent.network()) else {
@@ -106,7 +106,7 @@ impl Transfers {
         let quote = self.nodes.quote(request.intent.network()).await?;
         let estimate = Estimate::Succeeds { gas: 0 };
         let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &quote).await;
-        let (Planned { unsigned, fee }, spends) =
+        let (PlannedTx { unsigned, fee }, spends) =
             planned.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let Spends::Utxos(utxos) = spends else {
             return Err(StepError::Failed("a batch must spend UTXOs".to_owned()));

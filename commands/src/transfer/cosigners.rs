@@ -24,10 +24,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 use strongroom_chains::{
-    Payer, PlanError, Planned, Quote, SignedTx,
+    Payer, PlanError, PlannedTx, TxParams, SignedTx,
     bitcoin::{
         Chain,
-        multisig::{CombineError, Partial, Places, PlacesError, ReadError, Selected, UnsignedTx},
+        multisig::{CombineError, PartialSignatures, CosignerSet, CosignerSetError, ReadError, Selected, UnsignedTx},
     },
 };
 use strongroom_domain::{
@@ -54,10 +54,10 @@ pub struct StoredAttempt {
 #[derive(Debug)]
 pub struct MultisigAttempt {
     pub number: u32,
-    places: Places,
+    places: CosignerSet,
     unsigned: UnsignedTx,
     /// By the cosigner's place in the descriptor, counted from 0.
-    partials: BTreeMap<usize, Partial>,
+    partials: BTreeMap<usize, PartialSignatures>,
 }
 
 /// A key of the wallet's descriptor, and whether it has signed.
@@ -91,7 +91,7 @@ pub enum PsbtError {
     Read(#[from] ReadError),
     /// The log is damaged.
     #[error("the log has a key that can't be read: {0}")]
-    Places(#[from] PlacesError),
+    Places(#[from] CosignerSetError),
 }
 
 fn refuse<T>(rule: ErrorCode, reason: &str) -> Result<T, PsbtError> {
@@ -130,7 +130,7 @@ impl StoredAttempt {
 
     /// Returns all cosigners, in the descriptor's order.
     pub fn cosigners(&self) -> Result<Vec<Cosigner>, PsbtError> {
-        let places = Places::of_key(&self.key)?;
+        let places = CosignerSet::of_key(&self.key)?;
         let signed = self.partials.keys().map(|place| usize::from(*place).saturating_sub(1));
         Ok(cosigners(&places, &signed.collect()))
     }
@@ -148,7 +148,7 @@ impl StoredAttempt {
             Ok((partial.place, partial))
         });
         let partials = partials.collect::<Result<_, PsbtError>>()?;
-        let places = Places::of_key(&self.key)?;
+        let places = CosignerSet::of_key(&self.key)?;
         Ok(MultisigAttempt { number: self.current.attempt, places, unsigned, partials })
     }
 }
@@ -193,12 +193,12 @@ impl MultisigAttempt {
 
     /// Puts the signatures into the transaction, which is then complete.
     fn combine(&self) -> Result<SignedTx, StepError> {
-        let partials: Vec<Partial> = self.partials.values().cloned().collect();
+        let partials: Vec<PartialSignatures> = self.partials.values().cloned().collect();
         self.unsigned.combine(&partials).map_err(|error| StepError::Failed(error.to_string()))
     }
 }
 
-fn cosigners(places: &Places, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
+fn cosigners(places: &CosignerSet, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
     let cosigner = |place: usize| Cosigner {
         place: place.saturating_add(1),
         name: places.name(place).cloned(),
@@ -209,13 +209,13 @@ fn cosigners(places: &Places, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
 }
 
 /// The log counts places from 1, the descriptor from 0.
-fn from_log(place: u16, signatures: &[Bytes]) -> Option<Partial> {
+fn from_log(place: u16, signatures: &[Bytes]) -> Option<PartialSignatures> {
     let place = usize::from(place).checked_sub(1)?;
     let signatures = signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>()?;
-    Some(Partial { place, signatures })
+    Some(PartialSignatures { place, signatures })
 }
 
-fn to_log(attempt: u32, partial: &Partial) -> Option<PartiallySigned> {
+fn to_log(attempt: u32, partial: &PartialSignatures) -> Option<PartiallySigned> {
     let place = u16::try_from(partial.place.checked_add(1)?).ok()?;
     let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec())).collect();
     Some(PartiallySigned { attempt, place, signatures })
@@ -233,8 +233,8 @@ pub(super) async fn plan_multisig(
     nodes: &ChainNodes,
     payer: &Payer,
     request: &TransferRequest,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
+    quote: &TxParams,
+) -> Result<(PlannedTx, Spends), PlanError> {
     let network = request.intent.network();
     let selected = Selected::new(payer, request, quote)?;
     let mut previous_transactions = BTreeMap::new();
@@ -374,13 +374,13 @@ impl Transfers {
         signer: SignerId,
         attempt: &MultisigAttempt,
         position: u64,
-    ) -> (SignerId, Result<Partial, SignerFailure>) {
+    ) -> (SignerId, Result<PartialSignatures, SignerFailure>) {
         // The signer may only be broken, so an invalid signature counts like none, and others are asked instead.
         let invalid =
             || SignerFailure::Unavailable(format!("signer {signer} gave no valid signature"));
         let partial = self.sign_alone(attempts, signer, position).await.and_then(|signatures| {
             let place = attempt.places.signers.get(&signer).copied().ok_or_else(invalid)?;
-            let partial = Partial { place, signatures: signatures.ok_or_else(invalid)? };
+            let partial = PartialSignatures { place, signatures: signatures.ok_or_else(invalid)? };
             attempt.unsigned.check_partial(&partial).map_err(|_| invalid())?;
             Ok(partial)
         });

@@ -6,7 +6,7 @@ use super::{call::lacks_grant, plan::build_first_attempt};
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
 use std::time::Duration;
 use strongroom_chains::{
-    Context, Estimate, Payer, Payment, PlanError, family, key_address, least_payment,
+    WalletContext, Estimate, Payer, Payment, PlanError, family, key_address, least_payment,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, ErrorCode, State,
@@ -268,7 +268,7 @@ pub(crate) async fn estimate(
 }
 
 fn has_contracts(network: Network) -> bool {
-    family(network).is_ok_and(strongroom_chains::Family::has_contracts)
+    family(network).is_ok_and(strongroom_chains::ChainFamily::has_contracts)
 }
 
 pub(super) fn address_at(
@@ -276,7 +276,7 @@ pub(super) fn address_at(
     wallet: WalletId,
     path: AddressPath,
 ) -> Result<Address, Refusal> {
-    let Context { holding, key, .. } = Context::of(state, wallet)?;
+    let WalletContext { holding, key, .. } = WalletContext::of(state, wallet)?;
     let address = key_address(key, holding.network, path);
     address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
 }

@@ -18,7 +18,7 @@ use std::{
     sync::{Arc, PoisonError},
     task::Poll,
 };
-use strongroom_chains::{Estimate, Payer, PlanError, Planned, Quote, key_address, planner};
+use strongroom_chains::{Estimate, Payer, PlanError, PlannedTx, TxParams, key_address, planner};
 use strongroom_domain::{
     Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     charter::Role,
@@ -37,7 +37,7 @@ fn would_be_repeated(
     request: &TransferRequest,
     tokens: &Tokens,
     estimate: &Estimate,
-    quote: &Quote,
+    quote: &TxParams,
 ) -> bool {
     let Intent { network, asset, fee_cap, .. } = request.intent;
     let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(quote));
@@ -52,8 +52,8 @@ pub(super) async fn build_first_attempt(
     payer: &Payer,
     request: &TransferRequest,
     estimate: &Estimate,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
+    quote: &TxParams,
+) -> Result<(PlannedTx, Spends), PlanError> {
     let network = request.intent.network();
     let planned = if is_multisig(&payer.key) {
         plan_multisig(nodes, payer, request, quote).await?
@@ -61,7 +61,7 @@ pub(super) async fn build_first_attempt(
         planner(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, quote)?
     };
     let node = nodes.node(network).ok_or_else(|| PlanError::not_yet(no_node(network)))?;
-    let (Planned { unsigned, .. }, _) = &planned;
+    let (PlannedTx { unsigned, .. }, _) = &planned;
     match node.simulate(unsigned).await.map_err(PlanError::not_yet)? {
         Estimate::Succeeds { .. } => Ok(planned),
         Estimate::Fails { reason } => Err(PlanError::WouldFail(reason)),
@@ -111,7 +111,7 @@ impl Transfers {
             return Ok(next);
         }
         let planned = build_first_attempt(&self.nodes, &payer, request, &estimate, &quote).await;
-        let (Planned { unsigned, fee }, spends) = match planned {
+        let (PlannedTx { unsigned, fee }, spends) = match planned {
             Ok(planned) => planned,
             Err(plan_error) => {
                 drop(planning_guard);
@@ -261,7 +261,7 @@ impl Transfers {
         let address = self.bus.read(|state| {
             let holding = holding(state, wallet)?;
             let path =
-                planner(holding.network).ok().and_then(strongroom_chains::Family::change_path);
+                planner(holding.network).ok().and_then(strongroom_chains::ChainFamily::change_path);
             let Some(path) = path.filter(|path| holding.addresses.at(*path).is_none()) else {
                 return Ok(None);
             };

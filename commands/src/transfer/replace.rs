@@ -11,14 +11,14 @@ use super::{
 };
 use crate::lookup::{holding, key_and_holders};
 use crate::worker::{Next, StepError, Wait};
-use strongroom_chains::{Context, Estimate, PlanError, Planned, Stuck, TransferContext, planner};
+use strongroom_chains::{WalletContext, Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, planner};
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
     charter::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
-use strongroom_rpc::{Delay, Rejection, RejectionReason, TransactionStatus};
+use strongroom_rpc::{PendingReason, BroadcastRejection, RejectionReason, TransactionStatus};
 
 /// Whether the current attempt must be replaced by a cancellation, because a quorum has abandoned the transfer.
 pub(super) fn must_be_cancelled(transfer: &Transfer) -> bool {
@@ -78,9 +78,9 @@ impl Transfers {
     pub(super) async fn rejected_again(
         &self,
         attempts: &Attempts,
-        rejection: &Rejection,
+        rejection: &BroadcastRejection,
         watching: &mut Watching,
-    ) -> Result<Option<Rejection>, StepError> {
+    ) -> Result<Option<BroadcastRejection>, StepError> {
         let repeated = watching.rejected_again(attempts, rejection);
         let pays_too_little =
             repeated.as_ref().is_some_and(|last| last.reason == RejectionReason::FeeTooLow);
@@ -93,8 +93,8 @@ impl Transfers {
             Some(signed) => node.waits_for(&signed.transaction).await?,
             None => None,
         };
-        let default_delay = || Delay { reason: "waiting for a block".to_owned(), action: None };
-        let Delay { reason, action } = delay.unwrap_or_else(default_delay);
+        let default_delay = || PendingReason { reason: "waiting for a block".to_owned(), action: None };
+        let PendingReason { reason, action } = delay.unwrap_or_else(default_delay);
         let wait = self.wait(self.settings.look_every, reason);
         Ok(Next::Wait(match action {
             Some(action) => wait.alarm(Role::Officer, action),
@@ -157,9 +157,9 @@ impl Transfers {
             // Earlier attempts may have paid fees without moving anything, and the cap is for all attempts together.
             let lost_fees = TransferContext::of(state, id)?.lost_before(next_number)?;
             let remaining_cap = cap.checked_sub(lost_fees).unwrap_or_default();
-            let stuck = Stuck { attempts, returns, cap: remaining_cap };
+            let stuck = StuckTransfer { attempts, returns, cap: remaining_cap };
             let context =
-                Context::of(state, attempts.request.intent.wallet)?.paying(&attempts.request);
+                WalletContext::of(state, attempts.request.intent.wallet)?.paying(&attempts.request);
             Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), holders))
         });
         let (planned, (key, holders)) = match planned {
@@ -167,7 +167,7 @@ impl Transfers {
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
         let signers = self.signers_of_replacement(attempts, &key, &holders);
-        let Planned { unsigned, fee } = match planned {
+        let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
             Err(plan_error) => return self.not_replaced(id, attempts, cancels, plan_error).await,
         };

@@ -11,7 +11,7 @@ use strongroom_domain::{
     transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
 };
 use strongroom_rpc::{
-    ChainNode, NodeError, Rejection, RejectionReason, Submission, TransactionStatus,
+    ChainNode, NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome, TransactionStatus,
 };
 
 /// A signed transaction, to be submitted or looked for.
@@ -72,7 +72,7 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        rejection: &Rejection,
+        rejection: &BroadcastRejection,
     ) -> Result<Next, StepError> {
         // A node that has lost blocks rejects what spends their outputs, and the job `blocks` may not have noticed
         // that yet. Nobody must be advised to abandon such a payment.
@@ -145,11 +145,11 @@ pub(super) fn searchable(signed: &AttemptSigned, tip: u64, watching: &mut Watchi
 pub(super) async fn submit(
     node: &dyn ChainNode,
     transaction: &Transaction,
-) -> Result<Option<Rejection>, NodeError> {
+) -> Result<Option<BroadcastRejection>, NodeError> {
     let Transaction { signed, search_from } = transaction;
     let rejection = match node.submit(signed, *search_from).await? {
-        Submission::Accepted | Submission::AlreadyKnown => return Ok(None),
-        Submission::Rejected(rejection) => rejection,
+        BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown => return Ok(None),
+        BroadcastOutcome::Rejected(rejection) => rejection,
     };
     // Its inputs or its nonce may be used because it is in a block itself.
     let may_be_in_block =

@@ -9,7 +9,7 @@ use super::{
 use crate::chain_nodes::no_node;
 use crate::worker::{Next, StepError, Wait};
 use std::{collections::BTreeMap, time::Duration};
-use strongroom_chains::{Context, family};
+use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
     Amount, Command, Refusal, TransferId, WalletId,
     charter::Role,
@@ -17,7 +17,7 @@ use strongroom_domain::{
     transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Utxo,
 };
-use strongroom_rpc::{ChainNode, Inclusion, Rejection, RejectionReason, TransactionStatus};
+use strongroom_rpc::{ChainNode, Inclusion, BroadcastRejection, RejectionReason, TransactionStatus};
 use tokio::time::Instant;
 
 /// A transaction that waits for this many blocks is replaced, even before [`super::Settings::stuck_after`] is over.
@@ -54,7 +54,7 @@ struct RememberedRejection {
     attempt: u32,
     /// The transfer's fee cap then. If it was raised, another attempt may be accepted, so the rejection is forgotten.
     fee_cap: Amount,
-    rejection: Rejection,
+    rejection: BroadcastRejection,
     /// The node rejected the attempt before it for the same reason.
     is_repeated: bool,
     /// When the node last rejected it.
@@ -90,8 +90,8 @@ impl Watching {
     pub(super) fn rejected_again(
         &mut self,
         attempts: &Attempts,
-        rejection: &Rejection,
-    ) -> Option<Rejection> {
+        rejection: &BroadcastRejection,
+    ) -> Option<BroadcastRejection> {
         let attempt = attempts.current.attempt;
         let fee_cap = attempts.request.intent.fee_cap;
         self.last_rejection =
@@ -111,7 +111,7 @@ fn remember_rejection(
     last: Option<RememberedRejection>,
     attempt: u32,
     fee_cap: Amount,
-    rejection: &Rejection,
+    rejection: &BroadcastRejection,
 ) -> Option<RememberedRejection> {
     let last =
         last.filter(|last| last.fee_cap == fee_cap && last.time.elapsed() < REJECTION_LIFETIME);
@@ -138,7 +138,7 @@ pub(super) enum OnChain {
     /// One of them waits for a block.
     InMempool { tip: u64 },
     /// The node accepts none of them any more.
-    Rejected(Rejection),
+    Rejected(BroadcastRejection),
 }
 
 /// A transaction in a block that is final.
@@ -476,7 +476,7 @@ impl ChainLook<'_> {
     fn change(&self, to: WalletId, transaction: &Transaction) -> Result<Vec<Utxo>, StepError> {
         let family = family(self.attempts.request.intent.network())?;
         let change = self.transfers.bus.read(|state| {
-            let wallet = Context::of(state, to)?;
+            let wallet = WalletContext::of(state, to)?;
             Ok::<_, Refusal>(family.change(&wallet, &transaction.signed.raw))
         });
         Ok(change??)
@@ -507,7 +507,7 @@ mod tests {
         use RejectionReason::{Expired, FeeTooLow, Invalid};
         let is_repeated = |rejections: &[(u32, u128, RejectionReason)]| {
             let last = rejections.iter().fold(None, |last, (attempt, fee_cap, reason)| {
-                let rejection = Rejection { reason: *reason, message: String::new() };
+                let rejection = BroadcastRejection { reason: *reason, message: String::new() };
                 remember_rejection(last, *attempt, Amount::new(*fee_cap), &rejection)
             });
             last.is_some_and(|last| last.is_repeated)
@@ -529,7 +529,7 @@ mod tests {
     async fn a_rejection_is_forgotten_an_hour_after_it_expired() {
         use RejectionReason::{Expired, InsufficientFunds};
         let add = |last: Option<RememberedRejection>, attempt: u32, reason: RejectionReason| {
-            let rejection = Rejection { reason, message: String::new() };
+            let rejection = BroadcastRejection { reason, message: String::new() };
             remember_rejection(last, attempt, Amount::new(9), &rejection)
         };
         let last = add(add(None, 1, InsufficientFunds), 2, InsufficientFunds);
@@ -543,7 +543,7 @@ mod tests {
     fn only_a_new_transaction_in_the_mempool_ends_a_rejection() {
         let reason = RejectionReason::FeeTooLow;
         let message = String::new();
-        let last = remember_rejection(None, 2, Amount::new(9), &Rejection { reason, message });
+        let last = remember_rejection(None, 2, Amount::new(9), &BroadcastRejection { reason, message });
         let mut watching = Watching { last_rejection: last, ..Watching::default() };
         let tip = in_block(1, true).at;
         watching.seen_in_mempool(tip.clone());

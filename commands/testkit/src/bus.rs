@@ -1,7 +1,7 @@
 //! [`BusExt`]: the steps that tests take on a command bus. Amounts are in base units.
 
 use crate::{TestWallet, generator, participants, simulated_signers, withdrawal_policy};
-use strongroom_chains::{Context, key_address};
+use strongroom_chains::{WalletContext, key_address};
 use strongroom_commands::{Bus, CommandError, Outcome, Request};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Branch, Bytes, ClientId, Command, DepositId,
@@ -188,7 +188,7 @@ pub trait BusExt {
         account: Option<AccountId>,
     ) -> Address {
         let address = self.bus().read(|state| {
-            let Context { holding, key, .. } = Context::of(state, wallet).unwrap();
+            let WalletContext { holding, key, .. } = WalletContext::of(state, wallet).unwrap();
             key_address(key, holding.network, path).unwrap()
         });
         let derived = AddressDerived { address: address.clone(), path, account };

@@ -12,7 +12,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-use strongroom_chains::{Context, SignedTx, messages, wallet_lines};
+use strongroom_chains::{WalletContext, SignedTx, messages, wallet_lines};
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{ETH, LTC, SECURITY_OFFICER, TestWallet, transfer, transfer_proposal},
@@ -137,7 +137,7 @@ fn signed(ledger: &TestLedger, ids: TestWallet) -> Proven {
     let epoch = open(ledger).number;
     let wallet = ids.wallet();
     let text = statement::reserve_proof(LOG, open(ledger), wallet).unwrap();
-    let sender = Context::of(&ledger.state, wallet).unwrap().sender();
+    let sender = WalletContext::of(&ledger.state, wallet).unwrap().sender();
     let form = messages(ids.network).unwrap();
     let signature = sign_as_wallet(ids, &form.message(sender, &text).unwrap().sign);
     let signature = form.assemble_message(sender, &text, &signature).unwrap();

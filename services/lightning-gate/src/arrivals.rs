@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::{
-    lightning::gate::{Arrival, CreatedInvoice, InvoiceRequest},
+    lightning::gate::{GateDeposit, CreatedInvoice, InvoiceRequest},
     payable,
 };
 use strongroom_domain::{Amount, Network};
@@ -152,7 +152,7 @@ impl Gate {
         };
         // Rounded down to satoshis.
         let amount = Amount::new(invoice.amt_paid_msat.units() / 1_000);
-        let arrival = Arrival { to, amount, place: hash.clone() };
+        let arrival = GateDeposit { to, amount, place: hash.clone() };
         let kind = ChangeKind::Arrival(&arrival);
         let payment = Some(hash.as_str());
         Ok(self.journal.record(&[Change { hash: &invoice.r_preimage, kind, payment }])?)
@@ -196,13 +196,13 @@ impl Gate {
     pub(crate) fn refills_in<'a>(
         &'a self,
         transactions: &'a [Transaction],
-    ) -> impl Iterator<Item = (&'a Transaction, Arrival)> {
+    ) -> impl Iterator<Item = (&'a Transaction, GateDeposit)> {
         transactions.iter().flat_map(move |transaction| {
             let outputs = transaction.output_details.iter();
             let refills = outputs.filter(move |output| output.address == self.funding.as_str());
             refills.map(move |output| {
                 let place = format!("{}:{}", transaction.tx_hash, output.output_index);
-                (transaction, Arrival { to: self.wallet.clone(), amount: output.amount, place })
+                (transaction, GateDeposit { to: self.wallet.clone(), amount: output.amount, place })
             })
         })
     }

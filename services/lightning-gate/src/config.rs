@@ -6,7 +6,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
 };
-use strongroom_chains::{Family as _, lightning::Lightning};
+use strongroom_chains::{ChainFamily as _, lightning::Lightning};
 use strongroom_domain::{Address, Network, charter::TlsPublicKey};
 
 #[derive(Clone, Debug, Deserialize)]

@@ -8,7 +8,7 @@ use crate::{
     now,
 };
 use std::{sync::atomic::Ordering, time::Duration};
-use strongroom_chains::lightning::gate::{Funds, Status};
+use strongroom_chains::lightning::gate::{GateFunds, GateStatus};
 use strongroom_domain::{Amount, deposit::BlockRef};
 
 /// lnd has up to so many satoshis more for each event than the log, because amounts are rounded.
@@ -21,11 +21,11 @@ fn sum(amounts: impl Iterator<Item = u128>) -> u128 {
 }
 
 impl Gate {
-    pub async fn status(&self) -> Result<Status, GateError> {
+    pub async fn status(&self) -> Result<GateStatus, GateError> {
         let channels = self.lnd.channels().await?;
         let active = || channels.iter().filter(|channel| channel.active);
         let (last, _) = self.journal.last()?;
-        Ok(Status {
+        Ok(GateStatus {
             chain: self.network.reference().to_owned(),
             wallet: self.wallet.clone(),
             node: self.node.clone(),
@@ -38,7 +38,7 @@ impl Gate {
     }
 
     /// Everything that the node has. The journal's sum, unless lnd's differs by more than rounding explains.
-    pub async fn funds(&self) -> Result<Funds, GateError> {
+    pub async fn funds(&self) -> Result<GateFunds, GateError> {
         let mut attempt = 1;
         loop {
             let (at, expected) = self.journal.last()?;
@@ -47,7 +47,7 @@ impl Gate {
             let more = counted.total.units().checked_sub(expected.units());
             let agrees = more.is_some_and(|more| more <= max_rounding);
             if agrees || attempt == MAX_ATTEMPTS {
-                return Ok(if agrees { Funds { total: expected, ..counted } } else { counted });
+                return Ok(if agrees { GateFunds { total: expected, ..counted } } else { counted });
             }
             attempt = attempt.saturating_add(1);
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -55,7 +55,7 @@ impl Gate {
     }
 
     /// Adds up what lnd has, without refills that have no event yet.
-    async fn count(&self, at: BlockRef) -> Result<Funds, GateError> {
+    async fn count(&self, at: BlockRef) -> Result<GateFunds, GateError> {
         let pending = self.lnd.pending_channels().await?;
         let channels = self.lnd.channels().await?;
         let recent = self.lnd.transactions(self.scanned.load(Ordering::Relaxed)).await?;
@@ -85,6 +85,6 @@ impl Gate {
         let in_limbo = sum(closing.chain([forced.saturating_sub(swept)]));
         let total = Amount::new(sum([on_chain, in_channels, in_limbo].into_iter()));
         let [in_channels, in_limbo] = [in_channels, in_limbo].map(Amount::new);
-        Ok(Funds { at, total, in_channels, in_limbo })
+        Ok(GateFunds { at, total, in_channels, in_limbo })
     }
 }

@@ -9,7 +9,7 @@ use std::{
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use strongroom_chains::lightning::gate::{Arrival, Event, Progress, beginning};
+use strongroom_chains::lightning::gate::{GateDeposit, GateEvent, InstructionProgress, beginning};
 use strongroom_domain::{Address, Amount, BlockHash, deposit::BlockRef};
 
 const SCHEMA: &str = "
@@ -67,7 +67,7 @@ pub struct Journal(Mutex<Connection>);
 pub struct TakenOrder {
     pub raw: Vec<u8>,
     /// `None` while it is under way.
-    pub ended: Option<Progress>,
+    pub ended: Option<InstructionProgress>,
     /// What a channel had before the order closed it, in satoshis.
     pub channel_balance: Option<Amount>,
 }
@@ -84,7 +84,7 @@ pub struct Change<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub enum ChangeKind<'a> {
-    Arrival(&'a Arrival),
+    Arrival(&'a GateDeposit),
     /// An order is done. `paid` left the node besides the cost.
     Order {
         id: &'a str,
@@ -125,7 +125,7 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
     let failed: Option<String> = row.get(2)?;
     let number: Option<i64> = row.get(3)?;
     let ended = match (number, failed) {
-        (Some(_), _) => Some(Progress::Done { at: block(row, 3)?, cost: amount(row, 5)? }),
+        (Some(_), _) => Some(InstructionProgress::Done { at: block(row, 3)?, cost: amount(row, 5)? }),
         (None, Some(failed)) => Some(
             serde_json::from_str(&failed)
                 .map_err(|error| Error::FromSqlConversionFailure(2, Type::Text, Box::new(error)))?,
@@ -138,15 +138,15 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
 }
 
 /// Reads the columns that [`Journal::event`] selects. The last one is the previous event's hash.
-fn event(row: &Row<'_>) -> Result<Event> {
+fn event(row: &Row<'_>) -> Result<GateEvent> {
     let to: Option<Address> = text(row, 2)?;
     let arrival = match to {
-        Some(to) => Some(Arrival { to, amount: amount(row, 3)?, place: row.get(4)? }),
+        Some(to) => Some(GateDeposit { to, amount: amount(row, 3)?, place: row.get(4)? }),
         None => None,
     };
     let previous: Option<String> = row.get(5)?;
     let previous = previous.map_or_else(|| beginning().hash, BlockHash::from);
-    Ok(Event { at: block(row, 0)?, previous, arrival })
+    Ok(GateEvent { at: block(row, 0)?, previous, arrival })
 }
 
 impl Journal {
@@ -236,7 +236,7 @@ impl Journal {
     }
 
     /// Ends an order that came to nothing.
-    pub fn fail(&self, id: &str, failed: &Progress) -> Result<()> {
+    pub fn fail(&self, id: &str, failed: &InstructionProgress) -> Result<()> {
         let json = serde_json::to_string(failed)
             .map_err(|error| Error::ToSqlConversionFailure(Box::new(error)))?;
         let sql = "UPDATE orders SET failed = ?2 WHERE id = ?1 AND event IS NULL";
@@ -257,7 +257,7 @@ impl Journal {
         for Change { hash, kind, payment } in changes {
             // An arrival has a negative decrease, because it adds to what the node has.
             let (cause, to, amount, decrease) = match kind {
-                ChangeKind::Arrival(Arrival { to, amount, place }) => {
+                ChangeKind::Arrival(GateDeposit { to, amount, place }) => {
                     (place.as_str(), Some(to.as_str()), *amount, sat(*amount).saturating_neg())
                 }
                 ChangeKind::Order { id, cost, paid } => {
@@ -281,7 +281,7 @@ impl Journal {
     }
 
     /// The event with this number, or `None` if there is none yet.
-    pub fn event(&self, number: u64) -> Result<Option<Event>> {
+    pub fn event(&self, number: u64) -> Result<Option<GateEvent>> {
         let sql = "SELECT number, hash, address, amount, cause,
                 (SELECT hash FROM events AS before WHERE before.number = events.number - 1)
             FROM events WHERE number = ?1";
@@ -335,7 +335,7 @@ impl Journal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_chains::lightning::gate::Failure;
+    use strongroom_chains::lightning::gate::InstructionFailure;
 
     fn journal() -> (tempfile::TempDir, Journal) {
         let folder = tempfile::tempdir().unwrap();
@@ -343,9 +343,9 @@ mod tests {
         (folder, journal)
     }
 
-    fn arrival(place: &str, amount: u128) -> Arrival {
+    fn arrival(place: &str, amount: u128) -> GateDeposit {
         let to = "ab".repeat(32).parse().unwrap();
-        Arrival { to, amount: Amount::new(amount), place: place.to_owned() }
+        GateDeposit { to, amount: Amount::new(amount), place: place.to_owned() }
     }
 
     fn paid(id: &str, paid: u128, cost: u128) -> Change<'_> {
@@ -384,7 +384,7 @@ mod tests {
         let event = |number| journal.event(number).unwrap();
         assert_eq!(event(1).unwrap().previous, beginning().hash);
         let at = BlockRef { height: 2, hash: "bb".into() };
-        let expected = Event { at: at.clone(), previous: "aa".into(), arrival: Some(second) };
+        let expected = GateEvent { at: at.clone(), previous: "aa".into(), arrival: Some(second) };
         assert_eq!((event(2), event(3)), (Some(expected), None));
         assert_eq!(journal.last().unwrap(), (at, Amount::new(570)));
         assert_eq!(journal.last_payment(false).unwrap().as_deref(), Some("hash-1"));
@@ -409,7 +409,7 @@ mod tests {
         assert!(!journal.settle("another", "preimage").unwrap());
         assert_eq!(journal.settled("first").unwrap().as_deref(), Some("preimage"));
 
-        let failed = Progress::Failed { reason: Failure::NoRoute, message: "no route".to_owned() };
+        let failed = InstructionProgress::Failed { reason: InstructionFailure::NoRoute, message: "no route".to_owned() };
         journal.fail("first", &failed).unwrap();
         assert_eq!(journal.order("first").unwrap().unwrap().ended, Some(failed));
         assert_eq!(begin("second"), None);
@@ -431,7 +431,7 @@ mod tests {
         journal.record(&[paid("order", 300, 2)]).unwrap();
         let (at, total) = journal.last().unwrap();
         assert_eq!(total, Amount::new(698));
-        let done = Progress::Done { at, cost: Amount::new(2) };
+        let done = InstructionProgress::Done { at, cost: Amount::new(2) };
         assert_eq!(journal.order("order").unwrap().unwrap().ended, Some(done));
 
         // A client pays another client's invoice: both events are there, or none.

@@ -12,8 +12,8 @@ use sha2::{Digest as _, Sha256};
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::{
     lightning::{
-        Act, Order, SignedOrder,
-        gate::{Arrival, Failure, Progress},
+        GateAction, GateInstruction, SignedGateInstruction,
+        gate::{GateDeposit, InstructionFailure, InstructionProgress},
     },
     payable,
 };
@@ -50,7 +50,7 @@ pub enum OrderState {
     /// lnd has forgotten whether the payee was paid.
     Lost,
     /// The order had no effect, and may begin again.
-    Failed(Failure, String),
+    Failed(InstructionFailure, String),
 }
 
 impl OrderState {
@@ -62,7 +62,7 @@ impl OrderState {
 /// An order whose signature was verified.
 struct Task {
     id: String,
-    order: Order,
+    order: GateInstruction,
     /// The payment hash, or for other orders the transfer's id. At most one order with the same takes effect.
     unique_id: String,
     /// The node that is paid by an invoice.
@@ -87,19 +87,19 @@ impl Gate {
     /// Verifies an order's signature.
     fn verify(&self, raw: &[u8]) -> Result<Task, GateError> {
         let refused = |error: &dyn ToString| GateError::Refused(error.to_string());
-        let SignedOrder { order, id } =
-            SignedOrder::read(&self.key, raw).map_err(|error| refused(&error))?;
+        let SignedGateInstruction { order, id } =
+            SignedGateInstruction::read(&self.key, raw).map_err(|error| refused(&error))?;
         let transfer = order.transfer.to_string();
         let (unique_id, payee, paid) = match &order.act {
-            Act::Pay { invoice, .. } => {
+            GateAction::Pay { invoice, .. } => {
                 let destination =
                     payable(self.network, invoice).map_err(|error| refused(&error))?;
                 let asks = destination.asks.ok_or_else(|| refused(&"the order pays no invoice"))?;
                 let (request, amount) = asks;
                 (request.id, Some(destination.to), amount)
             }
-            Act::Open { .. } | Act::Close { .. } => (transfer, None, Amount::ZERO),
-            Act::Return { amount, .. } => (transfer, None, *amount),
+            GateAction::Open { .. } | GateAction::Close { .. } => (transfer, None, Amount::ZERO),
+            GateAction::Return { amount, .. } => (transfer, None, *amount),
         };
         Ok(Task { id, order, unique_id, payee, paid })
     }
@@ -111,13 +111,13 @@ impl Gate {
     }
 
     /// Takes a signed order, and begins it unless it is under way or done.
-    pub async fn submit(self: &Arc<Self>, raw: &[u8]) -> Result<Progress, GateError> {
+    pub async fn submit(self: &Arc<Self>, raw: &[u8]) -> Result<InstructionProgress, GateError> {
         let task = self.verify(raw)?;
         let id = task.id.clone();
         let stored_order = self.journal.order(&id)?;
         let is_new = stored_order.is_none();
         let may_begin = stored_order.is_none_or(|stored_order| {
-            stored_order.ended.is_some_and(|ended| matches!(ended, Progress::Failed { .. }))
+            stored_order.ended.is_some_and(|ended| matches!(ended, InstructionProgress::Failed { .. }))
         });
         if may_begin && now() >= task.order.start_before {
             let message = format!("the order's time was over at {}", task.order.start_before);
@@ -125,7 +125,7 @@ impl Gate {
             if is_new
                 && (self.state_in_lnd(&task).await?.had_no_effect() || !self.revive(task, raw)?)
             {
-                return Ok(Progress::Failed { reason: Failure::Expired, message });
+                return Ok(InstructionProgress::Failed { reason: InstructionFailure::Expired, message });
             }
             return self.progress(&id).await;
         }
@@ -141,13 +141,13 @@ impl Gate {
     }
 
     /// The answer for an order if an earlier one, `other`, does the same.
-    fn answer_for_duplicate(&self, other: &str) -> Result<Progress, GateError> {
+    fn answer_for_duplicate(&self, other: &str) -> Result<InstructionProgress, GateError> {
         let is_done = self.journal.order(other)?.is_some_and(|other| other.ended.is_some());
         Ok(if is_done {
             let message = format!("order {other} has done the same before");
-            Progress::Failed { reason: Failure::Invalid, message }
+            InstructionProgress::Failed { reason: InstructionFailure::Invalid, message }
         } else {
-            Progress::Pending {
+            InstructionProgress::Pending {
                 waits_for: format!("order {other}, which does the same, is under way"),
                 action: None,
             }
@@ -155,20 +155,20 @@ impl Gate {
     }
 
     /// The state of an order, for the server.
-    pub async fn progress(self: &Arc<Self>, id: &str) -> Result<Progress, GateError> {
-        let Some(stored_order) = self.journal.order(id)? else { return Ok(Progress::Unknown) };
-        if let Some(done @ Progress::Done { .. }) = stored_order.ended {
+    pub async fn progress(self: &Arc<Self>, id: &str) -> Result<InstructionProgress, GateError> {
+        let Some(stored_order) = self.journal.order(id)? else { return Ok(InstructionProgress::Unknown) };
+        if let Some(done @ InstructionProgress::Done { .. }) = stored_order.ended {
             return Ok(done);
         }
         let task = self.verify(&stored_order.raw)?;
         let is_late = now() >= task.order.start_before;
         let payment = task.unique_id.clone();
         let state = self.state_in_lnd(&task).await?;
-        if let Some(Progress::Failed { reason, message }) = stored_order.ended
+        if let Some(InstructionProgress::Failed { reason, message }) = stored_order.ended
             && (state.had_no_effect() || !self.revive(task, &stored_order.raw)?)
         {
-            let reason = if is_late { Failure::Expired } else { reason };
-            return Ok(Progress::Failed { reason, message });
+            let reason = if is_late { InstructionFailure::Expired } else { reason };
+            return Ok(InstructionProgress::Failed { reason, message });
         }
         let (waits_for, action) = match state {
             OrderState::UnderWay { waits_for, action } => (waits_for, action.map(str::to_owned)),
@@ -182,7 +182,7 @@ impl Gate {
                 ("lnd hasn't answered yet".to_owned(), None)
             }
         };
-        Ok(Progress::Pending { waits_for, action })
+        Ok(InstructionProgress::Pending { waits_for, action })
     }
 
     /// Continues an order that lnd has begun, although the gate had given it up or lost it. `false` if lnd began it for
@@ -243,7 +243,7 @@ impl Gate {
                     Ok(state) => state,
                     Err(GateError::Lnd(LndError::Refused { message, .. })) => {
                         // Other orders can succeed later, for example when the channel's peer is online again.
-                        let reason = if is_payment { Failure::Invalid } else { Failure::NoRoute };
+                        let reason = if is_payment { InstructionFailure::Invalid } else { InstructionFailure::NoRoute };
                         OrderState::Failed(reason, format!("lnd refuses: {message}"))
                     }
                     Err(error) => return Err(error),
@@ -266,13 +266,13 @@ impl Gate {
                 if now() < task.order.start_before.plus_seconds(max_delay_s) {
                     return Ok(());
                 }
-                self.fail(task, Failure::Expired, "lnd never began the order".to_owned())
+                self.fail(task, InstructionFailure::Expired, "lnd never began the order".to_owned())
             }
         }
     }
 
-    fn fail(&self, task: &Task, reason: Failure, message: String) -> Result<(), GateError> {
-        Ok(self.journal.fail(&task.id, &Progress::Failed { reason, message })?)
+    fn fail(&self, task: &Task, reason: InstructionFailure, message: String) -> Result<(), GateError> {
+        Ok(self.journal.fail(&task.id, &InstructionProgress::Failed { reason, message })?)
     }
 
     /// Pays an invoice that the gate made for a client. lnd refuses such payments, so only the balances change.
@@ -280,14 +280,14 @@ impl Gate {
         let hash = &task.unique_id;
         let Some(to) = self.journal.payee(hash)? else {
             let message = "the node made this invoice itself, and not for a client".to_owned();
-            return self.fail(task, Failure::Invalid, message);
+            return self.fail(task, InstructionFailure::Invalid, message);
         };
         // After this, nobody else can pay the invoice. After a crash it can be cancelled again, and the journal gets
         // both events together.
         match self.lnd.cancel_invoice(hash).await {
             Ok(()) => {}
             Err(LndError::Refused { message, .. }) => {
-                return self.fail(task, Failure::Invalid, format!("lnd refuses: {message}"));
+                return self.fail(task, InstructionFailure::Invalid, format!("lnd refuses: {message}"));
             }
             Err(error @ LndError::Unavailable(_)) => return Err(error.into()),
         }
@@ -296,7 +296,7 @@ impl Gate {
         else {
             return Err(GateError::Stopped(format!("lnd hasn't cancelled invoice {hash}")));
         };
-        let arrival = Arrival { to, amount: task.paid, place: hash.clone() };
+        let arrival = GateDeposit { to, amount: task.paid, place: hash.clone() };
         let order = ChangeKind::Order { id: &task.id, cost: Amount::ZERO, paid: task.paid };
         let changes = [ChangeKind::Arrival(&arrival), order];
         let changes = changes.map(|kind| Change { hash: &invoice.r_preimage, kind, payment: None });
@@ -308,11 +308,11 @@ impl Gate {
         let too_expensive = |cost: u128, max_fee: Amount| {
             let message =
                 format!("the transaction costs {cost} satoshis now, and may cost {max_fee}");
-            Ok(OrderState::Failed(Failure::NoRoute, message))
+            Ok(OrderState::Failed(InstructionFailure::NoRoute, message))
         };
         match &task.order.act {
-            Act::Pay { invoice, max_fee } => self.lnd.pay(invoice, *max_fee).await?,
-            Act::Open { peer, amount, max_fee } => {
+            GateAction::Pay { invoice, max_fee } => self.lnd.pay(invoice, *max_fee).await?,
+            GateAction::Open { peer, amount, max_fee } => {
                 let fee = self.lnd.estimate(&self.funding, *amount).await?;
                 let more = fee.rate.units().saturating_mul(EXTRA_OUTPUT_VBYTES);
                 let cost = fee.fee_sat.units().saturating_add(more);
@@ -321,14 +321,14 @@ impl Gate {
                 }
                 self.lnd.open_channel(peer, *amount, fee.rate, &task.unique_id).await?;
             }
-            Act::Return { to, amount, max_fee } => {
+            GateAction::Return { to, amount, max_fee } => {
                 let fee = self.lnd.estimate(to, *amount).await?;
                 if fee.fee_sat > *max_fee {
                     return too_expensive(fee.fee_sat.units(), *max_fee);
                 }
                 self.lnd.send_coins(to, *amount, fee.rate, &task.unique_id).await?;
             }
-            Act::Close { channel, max_fee } => {
+            GateAction::Close { channel, max_fee } => {
                 let rate = self.lnd.fee_rate().await?;
                 let cost = rate.units().saturating_mul(CLOSING_VBYTES);
                 if cost > max_fee.units() {
@@ -338,7 +338,7 @@ impl Gate {
                 let open = self.lnd.channels().await?;
                 let Some(open) = open.iter().find(|open| open.channel_point == point) else {
                     let message = format!("the node has no open channel {point}");
-                    return Ok(OrderState::Failed(Failure::Invalid, message));
+                    return Ok(OrderState::Failed(InstructionFailure::Invalid, message));
                 };
                 // Needed for the cost: what the channel had, without what comes back from it.
                 self.journal.before_closing(&task.id, Amount::new(open.own_balance()))?;
@@ -351,7 +351,7 @@ impl Gate {
     /// Asks lnd for the state of an order.
     async fn state_in_lnd(&self, task: &Task) -> Result<OrderState, GateError> {
         match &task.order.act {
-            Act::Pay { .. } => {
+            GateAction::Pay { .. } => {
                 let Some(payment) = self.lnd.payment(&task.unique_id).await? else {
                     return Ok(OrderState::Nothing);
                 };
@@ -365,15 +365,15 @@ impl Gate {
                     None => OrderState::Lost,
                     Some(unpaid) if unpaid.is_empty() => {
                         let message = "lnd lost the result, and people found no payment";
-                        OrderState::Failed(Failure::Invalid, message.to_owned())
+                        OrderState::Failed(InstructionFailure::Invalid, message.to_owned())
                     }
                     // Nobody knows the fee any more, so the institution bears it.
                     Some(hash) => OrderState::Done { hash, cost: Amount::ZERO },
                 })
             }
-            Act::Open { .. } => self.opening_state(&task.unique_id).await,
-            Act::Close { channel, .. } => self.closing_state(&task.id, channel).await,
-            Act::Return { .. } => {
+            GateAction::Open { .. } => self.opening_state(&task.unique_id).await,
+            GateAction::Close { channel, .. } => self.closing_state(&task.id, channel).await,
+            GateAction::Return { .. } => {
                 let transactions = self.lnd.transactions(0).await?;
                 let sent = transactions.into_iter().find(|sent| sent.label == task.unique_id);
                 Ok(sent.map_or(OrderState::Nothing, |sent| OrderState::Done {
@@ -483,23 +483,23 @@ pub fn is_preimage(preimage: &str, hash: &str) -> bool {
 }
 
 /// Translates lnd's reason for a failure, and says what an operator can do.
-fn explain_failure(reason: &str) -> (Failure, String) {
+fn explain_failure(reason: &str) -> (InstructionFailure, String) {
     let (reason, message) = match reason {
         "FAILURE_REASON_INSUFFICIENT_BALANCE" => (
-            Failure::Capacity,
+            InstructionFailure::Capacity,
             "too little capacity: the node's channels can't send this amount now. Wait for \
              payments to arrive, or open a channel",
         ),
         "FAILURE_REASON_NO_ROUTE" => (
-            Failure::NoRoute,
+            InstructionFailure::NoRoute,
             "lnd found no route to the payee that can carry this amount within the fee cap",
         ),
         "FAILURE_REASON_INCORRECT_PAYMENT_DETAILS" => (
-            Failure::Invalid,
+            InstructionFailure::Invalid,
             "the payee refuses the payment, because the invoice was cancelled, or paid by others",
         ),
         // After a minute, a restart, or errors such as too many small payments at once.
-        other => return (Failure::NoRoute, format!("lnd gave up, and can try again ({other})")),
+        other => return (InstructionFailure::NoRoute, format!("lnd gave up, and can try again ({other})")),
     };
     (reason, message.to_owned())
 }
@@ -563,12 +563,12 @@ mod tests {
             htlc("FAILED", &json!({ "code": code, "failure_source_index": source }))
         };
         for (reason, expected) in [
-            ("FAILURE_REASON_INSUFFICIENT_BALANCE", Failure::Capacity),
-            ("FAILURE_REASON_NO_ROUTE", Failure::NoRoute),
-            ("FAILURE_REASON_TIMEOUT", Failure::NoRoute),
-            ("FAILURE_REASON_ERROR", Failure::NoRoute),
-            ("FAILURE_REASON_CANCELED", Failure::NoRoute),
-            ("FAILURE_REASON_INCORRECT_PAYMENT_DETAILS", Failure::Invalid),
+            ("FAILURE_REASON_INSUFFICIENT_BALANCE", InstructionFailure::Capacity),
+            ("FAILURE_REASON_NO_ROUTE", InstructionFailure::NoRoute),
+            ("FAILURE_REASON_TIMEOUT", InstructionFailure::NoRoute),
+            ("FAILURE_REASON_ERROR", InstructionFailure::NoRoute),
+            ("FAILURE_REASON_CANCELED", InstructionFailure::NoRoute),
+            ("FAILURE_REASON_INCORRECT_PAYMENT_DETAILS", InstructionFailure::Invalid),
         ] {
             let failed = |htlcs: &Value| state_of(&payment("FAILED", reason, "", htlcs));
             let rejected = failure("TEMPORARY_CHANNEL_FAILURE", 0);

@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
-    CreatedInvoice, Event, Funds, InvoiceRequest, Progress, Status, beginning,
+    CreatedInvoice, GateEvent, GateFunds, InvoiceRequest, InstructionProgress, GateStatus, beginning,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -65,14 +65,14 @@ async fn unless_stopped(State(gate): State<Arc<Gate>>, request: Request, next: N
     }
 }
 
-async fn status(State(gate): State<Arc<Gate>>) -> Answer<Status> {
+async fn status(State(gate): State<Arc<Gate>>) -> Answer<GateStatus> {
     gate.status().await.map(Json)
 }
 
 async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Response {
     let event = if number == 0 {
         let start = beginning();
-        Ok(Some(Event { previous: start.hash.clone(), at: start, arrival: None }))
+        Ok(Some(GateEvent { previous: start.hash.clone(), at: start, arrival: None }))
     } else {
         gate.journal.event(number)
     };
@@ -83,11 +83,11 @@ async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Respon
     }
 }
 
-async fn submit(State(gate): State<Arc<Gate>>, order: Bytes) -> Answer<Progress> {
+async fn submit(State(gate): State<Arc<Gate>>, order: Bytes) -> Answer<InstructionProgress> {
     gate.submit(&order).await.map(Json)
 }
 
-async fn progress(State(gate): State<Arc<Gate>>, Path(id): Path<String>) -> Answer<Progress> {
+async fn progress(State(gate): State<Arc<Gate>>, Path(id): Path<String>) -> Answer<InstructionProgress> {
     gate.progress(&id).await.map(Json)
 }
 
@@ -98,7 +98,7 @@ async fn invoice(
     gate.invoice(&wanted).await.map(Json)
 }
 
-async fn funds(State(gate): State<Arc<Gate>>) -> Answer<Funds> {
+async fn funds(State(gate): State<Arc<Gate>>) -> Answer<GateFunds> {
     gate.funds().await.map(Json)
 }
 

@@ -1,6 +1,6 @@
 //! Creates a wallet for the signers' key, and payments from it, in the log alone: no chain exists.
 
-use strongroom_chains::{Context, family};
+use strongroom_chains::{WalletContext, family};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::transfer::{AttemptSigned, Confirmed, Stopped};
 use strongroom_domain::{Amount, Command, FundsModel, KeyId, Network, TransferId};
@@ -55,7 +55,7 @@ impl Cluster {
     ) {
         let transfer: TransferId = request.intent.transfer;
         let transaction = signed.transaction.clone();
-        let context = Context::of(&self.ledger.state, wallet.id).unwrap();
+        let context = WalletContext::of(&self.ledger.state, wallet.id).unwrap();
         let change = family(wallet.network).unwrap().change(&context, &signed.raw).unwrap();
         self.ledger.run(Command::RecordSigned { transfer, signed });
         let block = BlockRef { height: 9, hash: "0".repeat(64).into() };

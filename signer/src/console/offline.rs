@@ -11,7 +11,7 @@ use bitcoin::base64::{Engine as _, prelude::BASE64_STANDARD};
 use clap::{Args, Subcommand, ValueEnum};
 use strongroom_chains::bitcoin::{
     Chain,
-    multisig::{Descriptor, KeyExpression, PartlySigned, Shape},
+    multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType},
 };
 use strongroom_chains::spend_proof;
 use strongroom_domain::{AddressPath, Branch, Network};
@@ -182,8 +182,8 @@ pub(crate) fn offline(command: &Command) -> Result<(), Failure> {
 
 fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
     let shape = match wallet.shape {
-        ShapeArgument::P2wsh => Shape::P2wsh,
-        ShapeArgument::P2tr => Shape::P2tr,
+        ShapeArgument::P2wsh => ScriptType::P2wsh,
+        ShapeArgument::P2tr => ScriptType::P2tr,
     };
     let chain = Chain::of(wallet.network)?;
     let kind = chain.key_kind;

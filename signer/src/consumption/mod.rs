@@ -15,7 +15,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_chains::Exclusion;
+use strongroom_chains::ConflictSet;
 use strongroom_domain::{
     Bytes, Digest, Head, Refusal, ErrorCode, Timestamp, TransferId, charter::LogResumed,
     protocol::SignedHead, wallet::SingleUse,
@@ -91,8 +91,8 @@ impl Consumed {
         std::iter::once(self.transfer).chain(self.members.iter().copied())
     }
 
-    fn exclusion(&self) -> Exclusion {
-        Exclusion { uses: self.uses.clone(), expires: self.expires }
+    fn exclusion(&self) -> ConflictSet {
+        ConflictSet { uses: self.uses.clone(), expires: self.expires }
     }
 }
 

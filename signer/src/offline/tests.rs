@@ -7,8 +7,8 @@ use bitcoin::{
     absolute::LockTime, consensus::encode, transaction::Version,
 };
 use strongroom_chains::bitcoin::{
-    Chain, Destination, Plan,
-    multisig::{Descriptor, KeyExpression, PartlySigned, Shape, UnsignedTx, build},
+    Chain, Destination, CoinSelection,
+    multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType, UnsignedTx, build},
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
@@ -40,7 +40,7 @@ fn cosigners() -> Vec<(TempDir, Cosigner)> {
     vec![cosigner(), cosigner(), cosigner()]
 }
 
-fn wallet(shape: Shape, keys: &[(TempDir, Cosigner)]) -> Descriptor {
+fn wallet(shape: ScriptType, keys: &[(TempDir, Cosigner)]) -> Descriptor {
     let expressions = keys.iter().map(|(_, key)| key.expression(ACCOUNT).unwrap()).collect();
     Descriptor::new(shape, 2, expressions).unwrap()
 }
@@ -89,7 +89,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         fee_cap: Amount::new(100_000),
     };
-    let plan = Plan { inputs: vec![coin], change, fee: Amount::new(1_000) };
+    let plan = CoinSelection { inputs: vec![coin], change, fee: Amount::new(1_000) };
     build(chain, descriptor, &intent, &plan, CHANGE, |coin| raw.get(coin.txid.as_str()).cloned())
         .unwrap()
 }
@@ -97,7 +97,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
 #[test]
 fn two_of_three_keys_spend_and_one_does_not() {
     let keys = cosigners();
-    for shape in [Shape::P2wsh, Shape::P2tr] {
+    for shape in [ScriptType::P2wsh, ScriptType::P2tr] {
         let descriptor = wallet(shape, &keys);
         let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
         // The PSBT travels from the first machine to the second and back.
@@ -120,7 +120,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
 #[test]
 fn the_same_words_sign_the_same_file_again() {
     let keys = cosigners();
-    let descriptor = wallet(Shape::P2wsh, &keys);
+    let descriptor = wallet(ScriptType::P2wsh, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
     let parts = [0, 2].map(|number| keys[number].1.sign(&unsigned).unwrap());
     let first = unsigned.psbt_with(&parts).unwrap();
@@ -135,7 +135,7 @@ fn the_same_words_sign_the_same_file_again() {
 #[test]
 fn a_key_of_another_wallet_signs_nothing() {
     let keys = cosigners();
-    let descriptor = wallet(Shape::P2wsh, &keys);
+    let descriptor = wallet(ScriptType::P2wsh, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
     let strangers = cosigners();
     let refused = strangers[0].1.sign(&unsigned);
@@ -203,7 +203,7 @@ fn accounts_are_derived_like_in_other_wallets() {
 #[test]
 fn the_operator_confirms_the_amount_and_the_fee() {
     let keys = cosigners();
-    let descriptor = wallet(Shape::P2tr, &keys);
+    let descriptor = wallet(ScriptType::P2tr, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
     let review = Review::of(&unsigned).unwrap();
     assert!(review.text.contains("PAYS 0.00060000 LTC to\n    rltc1q"), "{}", review.text);

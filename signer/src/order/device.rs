@@ -2,7 +2,7 @@
 //! Vault, or find copies of it in their own tokens, which their operators made with the vendor's tools. A device only
 //! signs what this signer computed from its own log, and only with keys that can't be exported.
 
-use strongroom_chains::TokenPublic;
+use strongroom_chains::DevicePublicKey;
 use strongroom_domain::{
     Bytes, KeyId, Refusal, ErrorCode,
     key::{ActiveKey, KeyScheme, Protocol},
@@ -116,7 +116,7 @@ impl Signer {
     ) -> Result<Bytes, OrderError> {
         let key = active.plan.key;
         if active.plan.protocol != Protocol::VaultEd25519 {
-            let public = TokenPublic::parse(active.plan.protocol, &active.public_key);
+            let public = DevicePublicKey::parse(active.plan.protocol, &active.public_key);
             let public =
                 public.map_err(|error| Refusal::new(ErrorCode::SignerKey, error.to_string()))?;
             return self.sign_in_token(TokenKey { id: key.0, public }, message);

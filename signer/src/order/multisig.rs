@@ -4,9 +4,9 @@
 //! it, and signs.
 
 use strongroom_chains::{
-    Sender, TokenPublic,
+    Sender, DevicePublicKey,
     bitcoin::Chain,
-    bitcoin::multisig::{KeyExpression, Partial, Payload, Places, Shape, UnsignedTx, shape_of},
+    bitcoin::multisig::{KeyExpression, PartialSignatures, InputPayload, CosignerSet, ScriptType, UnsignedTx, shape_of},
     spend_proof::{digest, verify_cosigner},
 };
 use strongroom_domain::{
@@ -28,12 +28,12 @@ const SEED_EPOCH: u32 = 1;
 
 /// The derivation path of a signer's account for a key (BIP 48). An offline signer has one seed for
 /// all its keys. The coin type doesn't matter, but other wallet software expects one.
-fn account_path(key: KeyId, shape: Shape) -> String {
+fn account_path(key: KeyId, shape: ScriptType) -> String {
     let number = key.account();
     // BIP 48 ends the path with a number for the type of script.
     let script = match shape {
-        Shape::P2wsh => 2,
-        Shape::P2tr => 3,
+        ScriptType::P2wsh => 2,
+        ScriptType::P2tr => 3,
     };
     format!("48h/0h/{number}h/{script}h")
 }
@@ -77,13 +77,13 @@ impl Signer {
     fn confirm_descriptor(
         &self,
         key: KeyId,
-        shape: Shape,
+        shape: ScriptType,
         ceremony: &Ceremony,
     ) -> Result<SignerResponse, OrderError> {
         let Some(published) = ceremony.rounds.get(&1) else {
             return refuse(ErrorCode::SignerLogBehind, "the first round is not complete in the log");
         };
-        let places = Places::of(&ceremony.plan, published, &ceremony.cosigners);
+        let places = CosignerSet::of(&ceremony.plan, published, &ceremony.cosigners);
         let places = places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
         if !self.uses_token(key, shape) && !self.has_seed(key) {
@@ -103,7 +103,7 @@ impl Signer {
 
     /// Returns this signer's key for the descriptor, and creates it at the first call. It is in the
     /// token if there is one and the script uses ECDSA, or else in an encrypted file.
-    fn own_expression(&self, key: KeyId, shape: Shape) -> Result<KeyExpression, OrderError> {
+    fn own_expression(&self, key: KeyId, shape: ScriptType) -> Result<KeyExpression, OrderError> {
         if self.uses_token(key, shape) {
             let token_key = self.generate_in_token(key, KeyKind::Secp256k1)?;
             let point = hex::encode(token_key.public.to_bytes().as_slice());
@@ -117,8 +117,8 @@ impl Signer {
 
     /// Whether this signer's key is in its token. A key in a file stays there, even if a token is
     /// configured later.
-    fn uses_token(&self, key: KeyId, shape: Shape) -> bool {
-        shape == Shape::P2wsh && self.token.is_some() && !self.has_seed(key)
+    fn uses_token(&self, key: KeyId, shape: ScriptType) -> bool {
+        shape == ScriptType::P2wsh && self.token.is_some() && !self.has_seed(key)
     }
 
     fn has_seed(&self, key: KeyId) -> bool {
@@ -126,13 +126,13 @@ impl Signer {
     }
 
     /// This signer's place in the descriptor, and its key.
-    fn own_key(&self, key: KeyId, places: &Places) -> Result<(usize, OwnKey), OrderError> {
+    fn own_key(&self, key: KeyId, places: &CosignerSet) -> Result<(usize, OwnKey), OrderError> {
         let not_a_cosigner =
             || Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a cosigner of that key");
         let place = *places.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
         match places.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
-                let public = TokenPublic::Secp256k1(point.serialize());
+                let public = DevicePublicKey::Secp256k1(point.serialize());
                 Ok((place, OwnKey::Token(TokenKey { id: key.0, public })))
             }
             Some(KeyExpression::Extended { .. }) => {
@@ -154,7 +154,7 @@ impl Signer {
         let key = active.plan.key;
         // For a key in a file, it is enough that `own_key` opens it.
         if let (_, OwnKey::Token(token_key)) =
-            self.own_key(key, &Places::of_key(active).map_err(corrupt)?)?
+            self.own_key(key, &CosignerSet::of_key(active).map_err(corrupt)?)?
         {
             self.sign_in_token(token_key, challenge(key))?;
         }
@@ -179,7 +179,7 @@ impl Signer {
         active: &ActiveKey,
         unsigned: &UnsignedTx,
     ) -> Result<SignerResponse, OrderError> {
-        let places = Places::of_key(active).map_err(corrupt)?;
+        let places = CosignerSet::of_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
             return refuse(ErrorCode::SignerIntentMismatch, reason);
@@ -188,13 +188,13 @@ impl Signer {
         let signatures = match own_key {
             OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(corrupt)?.signatures,
             OwnKey::Token(key) => {
-                let sign = |payload: &Payload| {
+                let sign = |payload: &InputPayload| {
                     raw_signature(&self.sign_in_token(key.clone(), payload.digest.to_vec())?)
                 };
                 unsigned.payloads(place).iter().map(sign).collect::<Result<_, _>>()?
             }
         };
-        let partial = Partial { place, signatures };
+        let partial = PartialSignatures { place, signatures };
         unsigned.check_partial(&partial).map_err(invalid_signature)?;
         let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec()));
         Ok(SignerResponse::Signatures { signatures: signatures.collect() })
@@ -217,7 +217,7 @@ impl Signer {
     ) -> Result<SignerResponse, OrderError> {
         let epoch = active.epoch;
         let digest = digest(statement);
-        let places = Places::of_key(active).map_err(corrupt)?;
+        let places = CosignerSet::of_key(active).map_err(corrupt)?;
         let (place, own_key) = self.own_key(active.plan.key, &places)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => {
@@ -233,7 +233,7 @@ impl Signer {
 
 /// Whether the log has this cosigner's signatures of the current transaction.
 pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
-    let places = Places::of_key(key).ok();
+    let places = CosignerSet::of_key(key).ok();
     // The descriptor counts cosigners from 0, and the log from 1.
     let place = places.and_then(|places| places.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());

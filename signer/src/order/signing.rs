@@ -4,7 +4,7 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_chains::{Exclusion, SigningPayload};
+use strongroom_chains::{ConflictSet, SigningPayload};
 use strongroom_domain::{
     Intent, Refusal, ErrorCode, Timestamp, TransferId,
     audit::VerifiedState,
@@ -43,7 +43,7 @@ impl Signer {
             let reason = format!("the key is a {} key", checked.active.plan.protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
-        let Exclusion { uses, expires } = checked.exclusion.clone();
+        let ConflictSet { uses, expires } = checked.exclusion.clone();
         let members = checked.members.clone();
         let unsigned = checked.bytes.clone();
         let consumed = Consumed { transfer, members, attempt, unsigned, uses, expires };

@@ -1,6 +1,6 @@
 //! A wallet whose key real signers hold, and valid deposits and withdrawals for it. They exist only in the log.
 
-use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
 use strongroom_chains::frost::{GroupKey, KeyPath};
 use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
@@ -232,7 +232,7 @@ impl TestWallet {
         key_of: impl Fn(AddressPath) -> [u8; 33],
     ) -> Bytes {
         let change = coin.amount.units() - intent.amount.units() - fee;
-        let plan = Plan {
+        let plan = CoinSelection {
             inputs: vec![coin.clone()],
             change: Some(Amount::new(change)),
             fee: Amount::new(fee),

@@ -7,8 +7,8 @@ use bitcoin::{
 };
 use strongroom_chains::{
     bitcoin::{
-        self as utxo, CHANGE, Chain, Plan,
-        multisig::{Places, build},
+        self as utxo, CHANGE, Chain, CoinSelection,
+        multisig::{CosignerSet, build},
     },
     key_address, spend_proof,
 };
@@ -97,7 +97,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &
 /// with some money in it.
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
-    let descriptor = Places::of_key(&active).unwrap().descriptor;
+    let descriptor = CosignerSet::of_key(&active).unwrap().descriptor;
     let text = statement::spend_proof(LOG, key, 1, active.proven_as());
     let digest = spend_proof::digest(&text);
     // In the descriptor's order.
@@ -187,8 +187,8 @@ pub(crate) fn pay(
     let (coin, previous) = deposit;
     let transfer = intent.transfer;
     let active = ledger.state.keys[&key].active().unwrap();
-    let descriptor = Places::of_key(active).unwrap().descriptor;
-    let plan = Plan {
+    let descriptor = CosignerSet::of_key(active).unwrap().descriptor;
+    let plan = CoinSelection {
         inputs: vec![coin.clone()],
         change: Some(Amount::new(COIN - AMOUNT - FEE)),
         fee: Amount::new(FEE),

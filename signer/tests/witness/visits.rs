@@ -4,7 +4,7 @@ use std::fs;
 
 use strongroom_chains::bitcoin::{
     Chain,
-    multisig::{Partial, Places, UnsignedTx},
+    multisig::{PartialSignatures, CosignerSet, UnsignedTx},
 };
 use strongroom_domain::{
     Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, ErrorCode, Timestamp, TransferId,
@@ -183,12 +183,12 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     }
     let state = &home.ledger.state;
     let attempts = state.transfers[&transfer].attempts().unwrap();
-    let places = Places::of_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
+    let places = CosignerSet::of_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
     let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&visited, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
-    let partial = Partial { place: places.signers[&home.me], signatures };
+    let partial = PartialSignatures { place: places.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
 }
 

@@ -4,7 +4,7 @@ use rand::{Rng as _, seq::SliceRandom as _};
 use serde_json::Value;
 use std::sync::Arc;
 use strongroom_chains::{
-    Context, family,
+    WalletContext, family,
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
@@ -353,7 +353,7 @@ impl Heist {
         let log = self.log();
         let transfer = attempts.request.intent.transfer;
         let context =
-            Context::of(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
+            WalletContext::of(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
         let mut signers: Vec<_> =
             attempts.current.signers.iter().filter_map(|id| self.cast.index_of(*id)).collect();
         // Honest signers come first, because the stolen one needn't work if they refuse.

@@ -4,8 +4,8 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_rlp::Decodable as _;
 use rand::{Rng as _, seq::SliceRandom as _};
 use strongroom_chains::{
-    Context, Quote, Stuck,
-    bitcoin::{self as utxo, Plan},
+    WalletContext, TxParams, StuckTransfer,
+    bitcoin::{self as utxo, CoinSelection},
     ethereum::{self, Gas, MIN_GAS},
     family, planner,
 };
@@ -153,7 +153,7 @@ impl Heist {
         let log = self.log();
         let transfer = request.intent.transfer;
         let attempts = log.state.transfers.get(&transfer).and_then(Transfer::attempts);
-        let context = Context::of(&log.state, request.intent.wallet).ok()?.paying(request);
+        let context = WalletContext::of(&log.state, request.intent.wallet).ok()?.paying(request);
         let (unsigned, fee, spends) = if self.cast.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
         } else {
@@ -186,21 +186,21 @@ impl Heist {
 
     fn plan_utxos(
         &mut self,
-        context: &Context<'_>,
+        context: &WalletContext<'_>,
         request: &TransferRequest,
         attempts: Option<&Attempts>,
         returns: Option<ReturnPurpose>,
     ) -> Option<(Bytes, Amount, Spends)> {
         let intent = &request.intent;
         if let Some(attempts) = attempts.filter(|_| returns.is_some()) {
-            let quote = Quote::new(&utxo::Quote {
+            let quote = TxParams::new(&utxo::BitcoinTxParams {
                 per_kvb: self.pick([2_000, 30_000, 200_000])?,
                 floor_per_kvb: 1_000,
             });
             let cap = if self.cheats() { Amount::new(COIN) } else { intent.fee_cap };
             let planned = planner(intent.network)
                 .ok()?
-                .replace(context, &Stuck { attempts, returns, cap }, &quote)
+                .replace(context, &StuckTransfer { attempts, returns, cap }, &quote)
                 .ok()?;
             return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }
@@ -247,7 +247,7 @@ impl Heist {
         }
         let change = Some(Amount::new(sum(&inputs) - needed)).filter(|change| !change.is_zero());
         let spends = Spends::Utxos(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
-        let plan = Plan { inputs, change, fee: Amount::new(fee) };
+        let plan = CoinSelection { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
         let chain = utxo::Chain::of(intent.network).ok()?;
         let built = if request.is_batch() {
@@ -260,7 +260,7 @@ impl Heist {
 
     fn plan_nonce(
         &mut self,
-        context: &Context<'_>,
+        context: &WalletContext<'_>,
         request: &TransferRequest,
         attempts: Option<&Attempts>,
         returns: Option<ReturnPurpose>,
@@ -475,7 +475,7 @@ impl Heist {
     ) -> Option<Vec<Utxo>> {
         let log = self.log();
         let owner = if is_true || self.one_in(2) { intent.wallet } else { self.pick(WALLETS)? };
-        let wallet = Context::of(&log.state, owner).ok()?;
+        let wallet = WalletContext::of(&log.state, owner).ok()?;
         let mut change = family(intent.network).ok()?.change(&wallet, &signed.raw).ok()?;
         if !is_true && self.one_in(3) {
             let outpoint =

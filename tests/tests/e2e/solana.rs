@@ -7,7 +7,7 @@
 use serde_json::json;
 use strongroom_chains::{Estimate, SignedTx, solana::receipt};
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::SingleUse};
-use strongroom_rpc::{ChainNode as _, RejectionReason, Submission};
+use strongroom_rpc::{ChainNode as _, RejectionReason, BroadcastOutcome};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::SPL;
@@ -201,11 +201,11 @@ fn a_real_validator_refuses_to_pay_twice() {
         runtime.block_on(client.submit(&signed, 0)).unwrap()
     };
     let refusal = |raw: &[u8]| match submit(raw) {
-        Submission::Rejected(rejection) => rejection.reason,
-        Submission::Accepted | Submission::AlreadyKnown => panic!("the node has taken it"),
+        BroadcastOutcome::Rejected(rejection) => rejection.reason,
+        BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown => panic!("the node has taken it"),
     };
 
-    assert_eq!(submit(&raw), Submission::AlreadyKnown);
+    assert_eq!(submit(&raw), BroadcastOutcome::AlreadyKnown);
     let mut forged = raw.clone();
     forged[1] ^= 1;
     assert_eq!(refusal(&forged), RejectionReason::Invalid);

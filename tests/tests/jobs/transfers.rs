@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_chains::{
-    self as chains, Estimate, Planned, Quote, SignedTx, SigningPayload, ethereum, planner,
+    self as chains, Estimate, PlannedTx, TxParams, SignedTx, SigningPayload, ethereum, planner,
 };
 use strongroom_commands::deposits::Blocks;
 use strongroom_commands::moves::Moves;
@@ -313,7 +313,7 @@ fn the_default_fee_cap_is_three_times_the_planned_fee() {
 }
 
 /// Authorises the first attempt of a transfer. Its key would be in an HSM, which no test here has.
-async fn authorise(bus: &Bus, transfer: TransferId, fees: &Quote) -> AttemptAuthorised {
+async fn authorise(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptAuthorised {
     let (payer, request) = bus.read(|state| {
         let request = state.transfers[&transfer].request().unwrap().clone();
         (chains::Payer::of(state, &request).unwrap(), request)
@@ -321,7 +321,7 @@ async fn authorise(bus: &Bus, transfer: TransferId, fees: &Quote) -> AttemptAuth
     let family = planner(request.intent.network()).unwrap();
     let estimate = Estimate::Succeeds { gas: ethereum::MIN_GAS };
     let (planned, spends) = family.plan(&payer, &request, &estimate, fees).unwrap();
-    let Planned { unsigned, fee } = planned;
+    let PlannedTx { unsigned, fee } = planned;
     let key = payer.key.plan.key;
     let signers = participants(Protocol::Pkcs11Secp256k1);
     let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
@@ -343,8 +343,8 @@ impl SignedTransfer {
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let transfer = bus.withdraw(&wallet, 1_000, 210_000).await;
         let gas = ethereum::MIN_GAS;
-        let fees = ethereum::Quote { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
-        let fee = authorise(&bus, transfer, &Quote::new(&fees)).await.fee;
+        let fees = ethereum::EthereumTxParams { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
+        let fee = authorise(&bus, transfer, &TxParams::new(&fees)).await.fee;
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
         bus.run(Command::RecordSigned { transfer, signed }).await;
@@ -573,8 +573,8 @@ impl Scenario for SignedTwice {
         let wallet = bus.funded_wallet(CASH, &[1_000_000]).await;
         bus.derive_address(wallet.id, chains::bitcoin::CHANGE, None).await;
         let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
-        let fees = chains::bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 };
-        authorise(&bus, transfer, &Quote::new(&fees)).await;
+        let fees = chains::bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 };
+        authorise(&bus, transfer, &TxParams::new(&fees)).await;
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let submitted = sign_attempt(&bus, transfer, 2);
         let signed = AttemptSigned { attempt: 1, raw, transaction };

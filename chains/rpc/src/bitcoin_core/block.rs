@@ -15,7 +15,7 @@ use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
 use super::amount::base_units;
 use crate::hash::Hash;
-use crate::port::{self, Arrival, IsOurs};
+use crate::port::{self, IncomingPayment, IsOurs};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Block {
@@ -38,7 +38,7 @@ impl Block {
     }
 
     /// Returns only the payments to our addresses.
-    pub(super) fn payments_to_us(self, chain: &Chain, is_ours: IsOurs<'_>) -> port::Block {
+    pub(super) fn payments_to_us(self, chain: &Chain, is_ours: IsOurs<'_>) -> port::ScannedBlock {
         let mut arrivals = Vec::new();
         let hogex = self.hogex().map(|transaction| transaction.id.clone());
         for (number, transaction) in self.transactions.iter().enumerate() {
@@ -60,11 +60,11 @@ impl Block {
                 let asset = chain.network.native_asset();
                 let amount = Amount::new(output.value.into());
                 let senders = senders.clone();
-                arrivals.push(Arrival { to, asset, amount, origin, place, senders });
+                arrivals.push(IncomingPayment { to, asset, amount, origin, place, senders });
             }
         }
         let at = BlockRef { height: self.height, hash: self.hash };
-        port::Block { at, previous: self.previous, arrivals, ignored: BTreeSet::new() }
+        port::ScannedBlock { at, previous: self.previous, arrivals, ignored: BTreeSet::new() }
     }
 }
 
@@ -76,7 +76,7 @@ pub struct Transaction {
     /// For each input, the destination whose coins it has spent. `None` if neither the node nor the input tells it.
     pub spent: Vec<Option<Destination>>,
     pub outputs: Vec<Output>,
-    /// Its bytes, if the node has sent them. On Bitcoin Cash every transaction of a [`Block`] has them.
+    /// Its bytes, if the node has sent them. On Bitcoin Cash every transaction of a [`ScannedBlock`] has them.
     pub raw: Option<Bytes>,
 }
 

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
-use strongroom_chains::bitcoin::Quote;
+use strongroom_chains::bitcoin::BitcoinTxParams;
 use strongroom_domain::Rounding;
 
 use super::amount::base_units;
@@ -17,15 +17,15 @@ const FALLBACK_PER_KVB: u64 = 10_000;
 impl BitcoinNode {
     /// The fee rate for a confirmation within `target` blocks. Never below the node's relay
     /// minimum.
-    pub async fn fee_rate(&self, target: u16) -> Result<Quote, NodeError> {
+    pub async fn fee_rate(&self, target: u16) -> Result<BitcoinTxParams, NodeError> {
         let floor_per_kvb = floor(self).await?;
         if self.chain.cash {
             // On Bitcoin Cash the next block includes whatever nodes relay. A fee can't be raised later,
             // so the offer is twice the minimum.
-            return Ok(Quote { per_kvb: floor_per_kvb.saturating_mul(2), floor_per_kvb });
+            return Ok(BitcoinTxParams { per_kvb: floor_per_kvb.saturating_mul(2), floor_per_kvb });
         }
         let offer = estimate(self, target).await?.unwrap_or(FALLBACK_PER_KVB);
-        Ok(Quote { per_kvb: offer.max(floor_per_kvb), floor_per_kvb })
+        Ok(BitcoinTxParams { per_kvb: offer.max(floor_per_kvb), floor_per_kvb })
     }
 }
 
@@ -43,7 +43,7 @@ async fn floor(node: &BitcoinNode) -> Result<u64, NodeError> {
     struct NodeInfo {
         relayfee: Box<RawValue>,
     }
-    let pool: PoolInfo = node.rpc.ask("getmempoolinfo", json!([])).await?;
+    let pool: PoolInfo = node.rpc.request("getmempoolinfo", json!([])).await?;
     let mut floor = None;
     for number in [pool.mempool_minimum, pool.relay_minimum].into_iter().flatten() {
         floor = floor.max(Some(read(node, "getmempoolinfo", &number)?));
@@ -51,8 +51,8 @@ async fn floor(node: &BitcoinNode) -> Result<u64, NodeError> {
     if let Some(floor) = floor {
         return Ok(floor);
     }
-    let info: NodeInfo = match node.rpc.ask("getnetworkinfo", json!([])).await {
-        Err(error) if is_unsupported(&error) => node.rpc.ask("getinfo", json!([])).await?,
+    let info: NodeInfo = match node.rpc.request("getnetworkinfo", json!([])).await {
+        Err(error) if is_unsupported(&error) => node.rpc.request("getinfo", json!([])).await?,
         answer => answer?,
     };
     read(node, "getinfo", &info.relayfee)
@@ -63,7 +63,7 @@ async fn estimate(node: &BitcoinNode, target: u16) -> Result<Option<u64>, NodeEr
     struct Estimate {
         feerate: Option<Box<RawValue>>,
     }
-    match node.rpc.ask::<Estimate>("estimatesmartfee", json!([target])).await {
+    match node.rpc.request::<Estimate>("estimatesmartfee", json!([target])).await {
         Ok(Estimate { feerate: Some(number) }) => {
             return read(node, "estimatesmartfee", &number).map(Some);
         }
@@ -71,7 +71,7 @@ async fn estimate(node: &BitcoinNode, target: u16) -> Result<Option<u64>, NodeEr
         Err(error) if is_unsupported(&error) => {}
         Err(error) => return Err(error),
     }
-    match node.rpc.ask::<Box<RawValue>>("estimatefee", json!([target])).await {
+    match node.rpc.request::<Box<RawValue>>("estimatefee", json!([target])).await {
         // A negative number means "no estimate" in btcd. Some versions also return an error.
         Ok(number) if number.get().starts_with('-') => Ok(None),
         Ok(number) => read(node, "estimatefee", &number).map(Some),

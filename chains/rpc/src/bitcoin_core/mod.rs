@@ -19,7 +19,7 @@
 //!
 //! Litecoin has an extension block (MWEB; from height 432 on regtest). Its transactions aren't in a
 //! block's JSON, but the block's last transaction, the HogEx, pays what leaves the extension block.
-//! These outputs ([`Block::hogex`]) can be spent after 6 confirmations (`PEGOUT_MATURITY`).
+//! These outputs ([`ScannedBlock::hogex`]) can be spent after 6 confirmations (`PEGOUT_MATURITY`).
 //! Confidential inputs and outputs have the field `ismweb` and no amount. The client ignores them.
 //!
 //! Bitcoin Cash Node differs from bitcoind in three ways:
@@ -40,13 +40,13 @@ mod transaction;
 mod unspent;
 
 use crate::{
-    Answer, ChainNode, Endpoint, Holdings, IsOurs, NodeError, RejectionReason, ScanScope,
-    Submission, TransactionStatus,
+    NodeFuture, ChainNode, Endpoint, OnChainBalances, IsOurs, NodeError, RejectionReason, ScanScope,
+    BroadcastOutcome, TransactionStatus,
     error::absent_if,
     hash::Hash,
     port,
     progress::ScanProgress,
-    transport::{Dialect, Landmark, MIB, Transport},
+    transport::{RpcStyle, ChainIdCheck, MIB, Transport},
     verdict::interpret,
 };
 use serde::Deserialize;
@@ -71,13 +71,13 @@ impl BitcoinNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: &'static Chain) -> Result<Self, NodeError> {
         let blocks = [(0, chain.genesis)].into_iter().chain(chain.split);
-        let landmarks = blocks.map(|(height, hash)| Landmark {
+        let landmarks = blocks.map(|(height, hash)| ChainIdCheck {
             method: "getblockhash",
             params: json!([height]),
             read: |answer| Hash::deserialize(answer).ok().map(|hash| hash.0),
             expected: hash.to_owned(),
         });
-        let mut rpc = Transport::new(endpoint, Dialect::JsonRpc("1.0"), landmarks.collect())?;
+        let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), landmarks.collect())?;
         // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
         // can pay any number of small ones to our addresses.
         rpc.body_limit = 512 * MIB;
@@ -92,13 +92,13 @@ impl BitcoinNode {
             #[serde(rename = "bestblockhash")]
             best: Hash<BlockHash>,
         }
-        let info: ChainInfo = self.rpc.ask("getblockchaininfo", json!([])).await?;
+        let info: ChainInfo = self.rpc.request("getblockchaininfo", json!([])).await?;
         Ok(BlockRef { height: info.blocks, hash: info.best.0 })
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
-        let answer = self.rpc.ask::<Hash<BlockHash>>("getblockhash", json!([height])).await;
+        let answer = self.rpc.request::<Hash<BlockHash>>("getblockhash", json!([height])).await;
         let is_above_tip =
             |code, message: &str| code == -8 || (code == -1 && message.contains("out of range"));
         Ok(absent_if(answer, is_above_tip)?.map(|hash| hash.0))
@@ -109,32 +109,32 @@ impl BitcoinNode {
     pub async fn block(&self, hash: &BlockHash) -> Result<Option<Block>, NodeError> {
         // With 3, Bitcoin Core also says what each input has spent. Litecoin Core takes it for 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
-        let answer = self.rpc.ask("getblock", json!([hash, verbosity])).await;
+        let answer = self.rpc.request("getblock", json!([hash, verbosity])).await;
         let Some(response) = off_chain_is_absent(answer)? else { return Ok(None) };
         let block = block::read(response, hash, self.chain);
         block.map_err(|reason| self.rpc.malformed("getblock", &reason))
     }
 
     /// See [`ChainNode::submit`].
-    pub async fn submit(&self, signed: &SignedTx, since: u64) -> Result<Submission, NodeError> {
+    pub async fn submit(&self, signed: &SignedTx, since: u64) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "sendrawtransaction";
-        let submission = match self.rpc.ask_once(METHOD, json!([signed.raw]), None).await {
+        let submission = match self.rpc.request_once(METHOD, json!([signed.raw]), None).await {
             Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, rejection::verdict)?,
         };
         // If all outputs of a confirmed transaction are spent, nodes return the same error as for spent inputs.
         let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
             && self.transaction_status(&signed.id, since).await? != TransactionStatus::Unknown;
-        Ok(if is_confirmed { Submission::AlreadyKnown } else { submission })
+        Ok(if is_confirmed { BroadcastOutcome::AlreadyKnown } else { submission })
     }
 }
 
 impl ChainNode for BitcoinNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(Self::tip(self))
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(Self::block_hash(self, height))
     }
 
@@ -143,7 +143,7 @@ impl ChainNode for BitcoinNode {
         height: u64,
         _tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<port::Block>> {
+    ) -> NodeFuture<'a, Option<port::ScannedBlock>> {
         Box::pin(async move {
             let Some(hash) = Self::block_hash(self, height).await? else { return Ok(None) };
             let block = Self::block(self, &hash).await?.filter(|block| block.height == height);
@@ -153,32 +153,32 @@ impl ChainNode for BitcoinNode {
         })
     }
 
-    fn quote(&self, within: u16) -> Answer<'_, chains::Quote> {
-        Box::pin(async move { Ok(chains::Quote::new(&self.fee_rate(within).await?)) })
+    fn quote(&self, within: u16) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_rate(within).await?)) })
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(Self::submit(self, signed, since))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id, since))
     }
 
-    fn spender<'a>(&'a self, used: &'a SingleUse, since: u64) -> Answer<'a, Option<Bytes>> {
+    fn spender<'a>(&'a self, used: &'a SingleUse, since: u64) -> NodeFuture<'a, Option<Bytes>> {
         let SingleUse::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(transaction::spender(self, spent, since))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(unspent::scan(self, scope.addresses))
     }
 
-    fn look_up<'a>(&'a self, coins: &'a [OutPoint]) -> Answer<'a, Option<Holdings>> {
+    fn look_up<'a>(&'a self, coins: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(unspent::look_up(self, coins))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(unspent::progress(self))
     }
 }

@@ -39,11 +39,11 @@ impl BitcoinNode {
         }
         // Without an index, the UTXO's confirmations lead to the block.
         let unspent: Option<Unspent> =
-            self.rpc.ask("gettxout", json!([id, coin.vout, true])).await?;
+            self.rpc.request("gettxout", json!([id, coin.vout, true])).await?;
         let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
             return Ok(None);
         };
-        let answer = self.rpc.ask::<Header>("getblockheader", json!([best, true])).await;
+        let answer = self.rpc.request::<Header>("getblockheader", json!([best, true])).await;
         let Some(best) = off_chain_is_absent(answer)? else { return Ok(None) };
         // A UTXO in the best block itself has one confirmation.
         let Some(height) = best.height.saturating_add(1).checked_sub(deep) else { return Ok(None) };
@@ -54,7 +54,7 @@ impl BitcoinNode {
     /// Whether the UTXO exists and nothing in the memory pool spends it.
     pub async fn is_unspent(&self, coin: &OutPoint) -> Result<bool, NodeError> {
         let request = json!([coin.txid, coin.vout, true]);
-        let output: Option<IgnoredAny> = self.rpc.ask("gettxout", request).await?;
+        let output: Option<IgnoredAny> = self.rpc.request("gettxout", request).await?;
         Ok(output.is_some())
     }
 }
@@ -62,7 +62,7 @@ impl BitcoinNode {
 /// `None` if the node doesn't find the transaction, also because a reorganisation removed its block.
 async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
-    let answer = node.rpc.ask::<String>(METHOD, request).await;
+    let answer = node.rpc.request::<String>(METHOD, request).await;
     let Some(raw) = absent_if(answer, |code, _| code == -5)? else { return Ok(None) };
     let raw = hex::decode(raw);
     raw.map(Some).map_err(|_| node.rpc.malformed(METHOD, "it is not hexadecimal"))
@@ -110,7 +110,7 @@ pub(super) async fn name_senders(
 /// The outputs of a transaction in the node's index. Empty if it isn't there, or can't be read, because
 /// one odd transaction must not hold up the block.
 async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
-    match node.rpc.ask::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
+    match node.rpc.request::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
         Ok(answer) => {
             let transaction = block::transaction(answer);
             Ok(if transaction.id == *id { transaction.outputs } else { Vec::new() })
@@ -132,7 +132,7 @@ pub(super) async fn spender(
         return Ok(None);
     }
     let request = json!([spent.txid, spent.vout, false]);
-    if node.rpc.ask::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
+    if node.rpc.request::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
         return Ok(None);
     }
     let mut next = Some(node.tip().await?.hash);

@@ -6,7 +6,7 @@
 //! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
 
 use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};
-use crate::{Held, Holdings, NodeError, hash::Hash};
+use crate::{OnChainBalance, OnChainBalances, NodeError, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 use std::time::Duration;
@@ -53,12 +53,12 @@ struct Output {
 pub(super) async fn scan(
     node: &BitcoinNode,
     addresses: &[Address],
-) -> Result<Option<Holdings>, NodeError> {
+) -> Result<Option<OnChainBalances>, NodeError> {
     let descriptors: Vec<_> = addresses.iter().map(|address| format!("addr({address})")).collect();
     let before = node.tip().await?;
     // Not repeated, because the node would still be busy with the first scan.
     let request = json!(["start", descriptors]);
-    let answer = node.rpc.ask_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
+    let answer = node.rpc.request_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
     let answer =
         absent_if(answer, |code, message| code == -8 && message.contains("already in progress"));
     let Some(response) = answer? else { return Ok(None) };
@@ -83,7 +83,7 @@ pub(super) async fn scan(
         let read = utxo(node, outpoint, &unspent.amount, &unspent.script, confirmations);
         held.extend(read.map_err(|reason| malformed(&reason))?);
     }
-    Ok(Some(Holdings { held, ..Holdings::at(at) }))
+    Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
 }
 
 /// Reads one UTXO. `None` if its script has no address.
@@ -93,13 +93,13 @@ fn utxo(
     amount: &RawValue,
     script: &str,
     confirmations: u64,
-) -> Result<Option<Held>, String> {
+) -> Result<Option<OnChainBalance>, String> {
     let amount = Amount::new(base_units(amount.get(), Rounding::Refuse)?.into());
     let script = hex::decode(script).map_err(|_| "a script is not hexadecimal".to_owned())?;
     let asset = node.chain.network.native_asset();
     Ok(address_of_script(node.chain, &script).map(|address| {
         let outpoint = Some(outpoint);
-        Held { address, asset, amount, outpoint, confirmations }
+        OnChainBalance { address, asset, amount, outpoint, confirmations }
     }))
 }
 
@@ -108,7 +108,7 @@ fn utxo(
 pub(super) async fn look_up(
     node: &BitcoinNode,
     coins: &[OutPoint],
-) -> Result<Option<Holdings>, NodeError> {
+) -> Result<Option<OnChainBalances>, NodeError> {
     match scan_progress(node).await {
         Err(error) if is_unsupported(&error) => {}
         answer => return answer.map(|_| None),
@@ -118,7 +118,7 @@ pub(super) async fn look_up(
     for (number, coin) in coins.iter().enumerate() {
         node.progress.set(number, coins.len());
         let request = json!([coin.txid, coin.vout, false]);
-        let Some(output) = node.rpc.ask::<Option<Output>>(LOOK_UP, request).await? else {
+        let Some(output) = node.rpc.request::<Option<Output>>(LOOK_UP, request).await? else {
             continue;
         };
         let Output { confirmations, value, script } = output;
@@ -128,7 +128,7 @@ pub(super) async fn look_up(
     if node.tip().await? != at {
         return Err(node.rpc.unavailable("a block arrived while UTXOs were looked up"));
     }
-    Ok(Some(Holdings { held, ..Holdings::at(at) }))
+    Ok(Some(OnChainBalances { held, ..OnChainBalances::at(at) }))
 }
 
 /// See [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
@@ -145,6 +145,6 @@ async fn scan_progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
         progress: u8,
     }
     // Some versions require the list of addresses here too, but ignore it.
-    let status: Option<Status> = node.rpc.ask(SCAN, json!(["status", []])).await?;
+    let status: Option<Status> = node.rpc.request(SCAN, json!(["status", []])).await?;
     Ok(status.map(|status| status.progress))
 }

@@ -5,7 +5,7 @@ use super::{BlockResponse, CardanoNode, TransactionResponse, absent};
 use crate::{
     NodeError, ScanScope,
     hash::Hash,
-    port::{Arrival, Block, Held, Holdings, IsOurs},
+    port::{IncomingPayment, ScannedBlock, OnChainBalance, OnChainBalances, IsOurs},
 };
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,7 +110,7 @@ impl CardanoNode {
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
-    ) -> Result<Option<Block>, NodeError> {
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let response: Option<BlockResponse> = self.find(&format!("blocks/{height}")).await?;
         let Some(BlockResponse { hash: Hash(hash), previous_block, .. }) = response else {
             return Ok(None);
@@ -153,7 +153,7 @@ impl CardanoNode {
         }
         let at = BlockRef { height, hash };
         let previous = previous_block.map(|hash| hash.0);
-        Ok(Some(Block { at, previous, arrivals, ignored }))
+        Ok(Some(ScannedBlock { at, previous, arrivals, ignored }))
     }
 
     /// The outputs that a transaction has spent and created.
@@ -193,7 +193,7 @@ impl CardanoNode {
     }
 
     /// The UTXOs of these addresses now. Nodes don't know earlier states.
-    pub(super) async fn utxos(&self, scope: ScanScope<'_>) -> Result<Option<Holdings>, NodeError> {
+    pub(super) async fn utxos(&self, scope: ScanScope<'_>) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
         let mut held = Vec::new();
         let mut heights = BTreeMap::new();
@@ -220,16 +220,16 @@ impl CardanoNode {
                     let address = address.clone();
                     let outpoint = Some(outpoint.clone());
                     // The confirmations are counted below, from the last block.
-                    (height, Held { address, asset, amount, outpoint, confirmations: 0 })
+                    (height, OnChainBalance { address, asset, amount, outpoint, confirmations: 0 })
                 }));
             }
         }
         let (at, _) = self.last_block().await?;
-        let held = held.into_iter().map(|(height, held): (u64, Held)| {
+        let held = held.into_iter().map(|(height, held): (u64, OnChainBalance)| {
             let confirmations = at.height.saturating_add(1).saturating_sub(height);
-            Held { confirmations, ..held }
+            OnChainBalance { confirmations, ..held }
         });
-        Ok(Some(Holdings { held: held.collect(), ..Holdings::at(at) }))
+        Ok(Some(OnChainBalances { held: held.collect(), ..OnChainBalances::at(at) }))
     }
 }
 
@@ -240,7 +240,7 @@ fn payments_in<'a>(
     to: &'a Address,
     senders: Option<&'a BTreeSet<Address>>,
     sums: AssetAmounts,
-) -> impl Iterator<Item = Arrival> + use<'a> {
+) -> impl Iterator<Item = IncomingPayment> + use<'a> {
     let outpoint = format!("{transaction}:{}", output.index);
     // Native coins are the first asset of a network.
     sums.into_iter().rev().map(move |(asset, amount)| {
@@ -252,7 +252,7 @@ fn payments_in<'a>(
         let to = to.clone();
         let origin = DepositOrigin::Payment;
         let senders = senders.cloned();
-        Arrival { to, asset, amount, origin, place, senders }
+        IncomingPayment { to, asset, amount, origin, place, senders }
     })
 }
 

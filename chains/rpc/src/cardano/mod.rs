@@ -5,18 +5,18 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
     error::absent_if,
     hash::Hash,
-    port::{Answer, Block, Holdings, IsOurs},
+    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
     progress::ScanProgress,
-    transport::{Dialect, Landmark, Transport},
+    transport::{RpcStyle, ChainIdCheck, Transport},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_chains::{
     self as chains, SignedTx,
-    cardano::{Quote, has_script},
+    cardano::{CardanoTxParams, has_script},
 };
 use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
@@ -60,19 +60,19 @@ impl CardanoNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // The CAIP-2 id has the number of the address format before the network's.
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: "genesis",
             params: json!({}),
             read: |genesis| Some(genesis.get("network_magic")?.as_u64()?.to_string()),
             expected: network.reference().split_once('-').map_or("", |(_, magic)| magic).to_owned(),
         };
-        let rpc = Transport::new(endpoint, Dialect::Get, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![landmark])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
     /// `None` if there is no such thing.
     async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, NodeError> {
-        absent(self.rpc.ask(path, json!({})).await)
+        absent(self.rpc.request(path, json!({})).await)
     }
 
     /// All entries of a list.
@@ -80,7 +80,7 @@ impl CardanoNode {
         let mut items = Vec::new();
         for page in 1_u32.. {
             let query = json!({ "count": PAGE_SIZE, "page": page });
-            let part: Vec<T> = self.rpc.ask(path, query).await?;
+            let part: Vec<T> = self.rpc.request(path, query).await?;
             let is_last = part.len() < PAGE_SIZE;
             items.extend(part);
             if is_last {
@@ -94,7 +94,7 @@ impl CardanoNode {
     async fn last_block(&self) -> Result<(BlockRef, u64), NodeError> {
         const METHOD: &str = "blocks/latest";
         let BlockResponse { hash: Hash(hash), height, slot, .. } =
-            self.rpc.ask(METHOD, json!({})).await?;
+            self.rpc.request(METHOD, json!({})).await?;
         let (Some(height), Some(slot)) = (height, slot) else {
             return Err(self.rpc.malformed(METHOD, "the last block has no height or slot"));
         };
@@ -121,11 +121,11 @@ fn absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
 }
 
 impl ChainNode for CardanoNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(async move { Ok(self.last_block().await?.0) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move {
             let block: Option<BlockResponse> = self.find(&format!("blocks/{height}")).await?;
             Ok(block.map(|block| block.hash.0))
@@ -137,34 +137,34 @@ impl ChainNode for CardanoNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>> {
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             const METHOD: &str = "epochs/latest/parameters";
             let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =
-                self.rpc.ask(METHOD, json!({})).await?;
+                self.rpc.request(METHOD, json!({})).await?;
             let per_output_byte = coins_per_utxo_size.and_then(|text| text.parse().ok());
             let missing =
                 || self.rpc.malformed(METHOD, "coins_per_utxo_size is not a whole number");
             let (_, slot) = self.last_block().await?;
             let per_output_byte = per_output_byte.ok_or_else(missing)?;
-            Ok(chains::Quote::new(&Quote { per_byte, per_transaction, per_output_byte, slot }))
+            Ok(chains::TxParams::new(&CardanoTxParams { per_byte, per_transaction, per_output_byte, slot }))
         })
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
+    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         let has_script = has_script(self.network, account);
         Box::pin(async move { Ok(has_script) })
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 
@@ -173,15 +173,15 @@ impl ChainNode for CardanoNode {
         _from: &'a Address,
         spends: &'a Spends,
         height: u64,
-    ) -> Answer<'a, Option<String>> {
+    ) -> NodeFuture<'a, Option<String>> {
         Box::pin(self.find_spender(spends, height))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.utxos(scope))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.answer()
     }
 }

@@ -2,7 +2,7 @@
 //! again.
 
 use super::CardanoNode;
-use crate::{NodeError, RejectionReason, Submission, transport::shorten, verdict::Verdict};
+use crate::{NodeError, RejectionReason, BroadcastOutcome, transport::shorten, verdict::Verdict};
 use strongroom_chains::SignedTx;
 
 const METHOD: &str = "tx/submit";
@@ -24,7 +24,7 @@ fn refusal(status: u16, message: &str) -> Option<RejectionReason> {
 }
 
 impl CardanoNode {
-    pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
+    pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let (status, body) =
             self.rpc.post(METHOD, "application/cbor", signed.raw.0.clone()).await?;
         let message = String::from_utf8_lossy(&body);

@@ -5,7 +5,7 @@
 mod tests;
 
 use crate::{
-    Answer, ChainNode, Held, Holdings, Items, NodeError, ReadState, ScanScope, TransactionStatus,
+    NodeFuture, ChainNode, OnChainBalance, OnChainBalances, NftCandidates, NodeError, ReadState, ScanScope, TransactionStatus,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -36,7 +36,7 @@ pub struct WalletScan {
     owners: HashMap<Address, WalletId>,
     /// What the node found, and whether it could only look up the UTXOs that the log has. `None` if the node is busy
     /// with another scan.
-    pub answer: Answer<'static, Option<(Holdings, bool)>>,
+    pub answer: NodeFuture<'static, Option<(OnChainBalances, bool)>>,
 }
 
 /// The log's side and the chain's, for each asset of each wallet.
@@ -47,7 +47,7 @@ pub struct ScanResult {
     pub balances: Vec<DifferenceKind>,
     /// The total of each asset that each wallet has on its chain.
     pub on_chain: BTreeMap<(WalletId, Asset), Amount>,
-    /// See [`Holdings::unreadable`].
+    /// See [`OnChainBalances::unreadable`].
     pub unreadable: BTreeSet<Asset>,
     /// How much of a shortfall our own transactions can explain, because they are in `block` or below, but the log
     /// had not booked them when the search began. Empty for UTXOs, where `balances` already allows for this.
@@ -72,7 +72,7 @@ impl WalletScan {
         let unbooked = log.read_state(|state| unbooked_transfers(state, network, &booked));
         let mut owners = HashMap::new();
         let mut recorded = BTreeMap::new();
-        let mut items = Items::new();
+        let mut items = NftCandidates::new();
         for id in wallets {
             let (addresses, funds) = copy(log, id, &mut items).await?;
             if !addresses.is_empty() {
@@ -87,7 +87,7 @@ impl WalletScan {
         let coins: Vec<OutPoint> =
             recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
         let scanner = Arc::clone(&node);
-        let answer: Answer<'static, _> = Box::pin(async move {
+        let answer: NodeFuture<'static, _> = Box::pin(async move {
             if let Some(holdings) = scanner.look_up(&coins).await? {
                 return Ok(Some((holdings, true)));
             }
@@ -101,12 +101,12 @@ impl WalletScan {
     pub async fn compare(
         self,
         log: &impl ReadState,
-        holdings: Holdings,
+        holdings: OnChainBalances,
         required: u32,
     ) -> Result<ScanResult, NodeError> {
         let Self { network, node, booked, unbooked: mut transfers, recorded, owners, .. } = self;
-        let Holdings { at: block, held, unreadable } = holdings;
-        let mut by_wallet: BTreeMap<WalletId, Vec<Held>> = BTreeMap::new();
+        let OnChainBalances { at: block, held, unreadable } = holdings;
+        let mut by_wallet: BTreeMap<WalletId, Vec<OnChainBalance>> = BTreeMap::new();
         for held in held {
             if let Some(wallet) = owners.get(&held.address) {
                 by_wallet.entry(*wallet).or_default().push(held);
@@ -142,7 +142,7 @@ async fn spent_by_us(
     node: &dyn ChainNode,
     wallet: WalletId,
     funds: &RecordedFunds,
-    held: &[Held],
+    held: &[OnChainBalance],
     height: u64,
 ) -> Result<Vec<OutPoint>, NodeError> {
     let mut spent = Vec::new();
@@ -232,7 +232,7 @@ async fn spending(
 async fn copy(
     log: &impl ReadState,
     wallet: WalletId,
-    items: &mut Items,
+    items: &mut NftCandidates,
 ) -> Option<(Vec<Address>, RecordedFunds)> {
     let mut recorded = log.read_state(|state| RecordedFunds::begin(state, wallet))?;
     let mut addresses = Vec::new();
@@ -246,10 +246,10 @@ async fn copy(
 }
 
 /// Adds up what each wallet has of each asset on its chain.
-fn totals(by_wallet: &BTreeMap<WalletId, Vec<Held>>) -> BTreeMap<(WalletId, Asset), Amount> {
+fn totals(by_wallet: &BTreeMap<WalletId, Vec<OnChainBalance>>) -> BTreeMap<(WalletId, Asset), Amount> {
     let mut totals: BTreeMap<(WalletId, Asset), Amount> = BTreeMap::new();
     for (wallet, held) in by_wallet {
-        for Held { asset, amount, .. } in held {
+        for OnChainBalance { asset, amount, .. } in held {
             add(totals.entry((*wallet, *asset)).or_default(), *amount);
         }
     }
@@ -323,7 +323,7 @@ impl RecordedFunds {
         state: &State,
         wallet: WalletId,
         addresses: &mut Vec<Address>,
-        items: &mut Items,
+        items: &mut NftCandidates,
     ) -> bool {
         let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         let Some(holding) = holding else { return false };
@@ -378,7 +378,7 @@ impl RecordedFunds {
     }
 
     /// The UTXOs that should be on the chain, but that the node didn't find.
-    fn missing(&self, held: &[Held]) -> Vec<&OutPoint> {
+    fn missing(&self, held: &[OnChainBalance]) -> Vec<&OutPoint> {
         let Self::Coins(recorded) = self else { return Vec::new() };
         let unspent: BTreeSet<_> = held.iter().filter_map(|held| held.outpoint.as_ref()).collect();
         let expected = recorded.coins.iter().filter_map(|(outpoint, (_, location))| {
@@ -400,7 +400,7 @@ impl RecordedFunds {
     fn compare(
         &self,
         wallet: WalletId,
-        held: &[Held],
+        held: &[OnChainBalance],
         required: u32,
         block: &BlockRef,
         is_recorded: impl Fn(&OutPoint) -> bool,
@@ -455,7 +455,7 @@ fn confirming_deposits<'a>(
 fn balances<'a>(
     recorded: &BTreeMap<(Asset, Address), Amount>,
     arrived: impl Iterator<Item = &'a DepositSeen>,
-    held: &[Held],
+    held: &[OnChainBalance],
 ) -> BTreeMap<Asset, Sides> {
     let recorded = recorded.iter().map(|(place, amount)| (place.clone(), (*amount, Amount::ZERO)));
     let mut by_place: BTreeMap<(Asset, Address), (Amount, Amount)> = recorded.collect();
@@ -463,7 +463,7 @@ fn balances<'a>(
         let (ledger, _) = by_place.entry((*asset, address.clone())).or_default();
         add(ledger, *amount);
     }
-    for Held { address, asset, amount, .. } in held {
+    for OnChainBalance { address, asset, amount, .. } in held {
         let (_, chain) = by_place.entry((*asset, address.clone())).or_default();
         add(chain, *amount);
     }
@@ -528,7 +528,7 @@ impl RecordedCoins {
     /// Returns both sides of each asset. A UTXO that the log has learnt of since the copy is not a difference.
     fn compare(
         &self,
-        held: &[Held],
+        held: &[OnChainBalance],
         required: u32,
         is_recorded: impl Fn(&OutPoint) -> bool,
     ) -> BTreeMap<Asset, Sides> {
@@ -549,7 +549,7 @@ impl RecordedCoins {
                 }
             }
         }
-        for Held { outpoint, asset, amount, confirmations, .. } in held {
+        for OnChainBalance { outpoint, asset, amount, confirmations, .. } in held {
             let Some(outpoint) = outpoint else { continue };
             let is_expected = self.coins.contains_key(outpoint)
                 || self.transactions.contains(&outpoint.txid)

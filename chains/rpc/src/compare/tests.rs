@@ -39,10 +39,10 @@ fn outpoint(n: u8) -> OutPoint {
 }
 
 /// UTXO `n` at the wallet's address, as a node reports it.
-fn utxo(n: u8, amount: u128, confirmations: u64) -> Held {
+fn utxo(n: u8, amount: u128, confirmations: u64) -> OnChainBalance {
     let address = "rltc1qours".parse().unwrap();
     let outpoint = Some(outpoint(n));
-    Held { address, asset: LTC, amount: Amount::new(amount), outpoint, confirmations }
+    OnChainBalance { address, asset: LTC, amount: Amount::new(amount), outpoint, confirmations }
 }
 
 /// The log's state, with one wallet.
@@ -140,8 +140,8 @@ impl WalletLog {
     }
 
     /// What the log knows of the wallet's funds, and the items that may be at its addresses.
-    fn copied(&self) -> (RecordedFunds, Items) {
-        let mut items = Items::new();
+    fn copied(&self) -> (RecordedFunds, NftCandidates) {
+        let mut items = NftCandidates::new();
         let mut recorded = RecordedFunds::begin(&self.0, WALLET).unwrap();
         let mut addresses = Vec::new();
         while recorded.copy_addresses(&self.0, WALLET, &mut addresses, &mut items) {}
@@ -151,20 +151,20 @@ impl WalletLog {
         (recorded, items)
     }
 
-    fn compare_all(&self, recorded: &RecordedFunds, held: &[Held]) -> Vec<DifferenceKind> {
+    fn compare_all(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> Vec<DifferenceKind> {
         let is_recorded = |outpoint: &OutPoint| is_recorded(&self.0, WALLET, outpoint);
         recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
     }
 
     /// Compares with the result of a scan that began when the log knew `recorded`. The wallet must
     /// have only one asset.
-    fn compare(&self, recorded: &RecordedFunds, held: &[Held]) -> DifferenceKind {
+    fn compare(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> DifferenceKind {
         let mut results = self.compare_all(recorded, held);
         assert_eq!(results.len(), 1);
         results.remove(0)
     }
 
-    fn gap(&self, held: &[Held]) -> Gap {
+    fn gap(&self, held: &[OnChainBalance]) -> Gap {
         self.compare(&self.recorded(), held).gap()
     }
 }
@@ -180,7 +180,7 @@ impl ReadState for WalletLog {
 async fn gap_after_scan(
     book: &WalletLog,
     mut recorded: RecordedFunds,
-    held: &[Held],
+    held: &[OnChainBalance],
     in_mempool: &OutPoint,
 ) -> Gap {
     let genesis = Chain::of(LTC.network()).unwrap().genesis;
@@ -226,8 +226,8 @@ fn each_asset_of_a_utxo_is_compared() {
     let mut book = WalletLog::on(Network::CARDANO);
     let coin = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OWN);
     book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
-    let held = |asset, amount| Held { asset, ..utxo(1, amount, DEEP) };
-    let gaps = |holdings: &[Held]| {
+    let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
+    let gaps = |holdings: &[OnChainBalance]| {
         let results = book.compare_all(&book.recorded(), holdings);
         results.iter().map(DifferenceKind::gap).collect::<Vec<_>>()
     };
@@ -276,7 +276,7 @@ fn a_deposit_that_waits_for_compliance_is_no_difference() {
         let (deposit, seen) = seen(asset);
         book.put(deposit, DepositEvent::from(seen));
         book.put(deposit, DepositEvent::from(Matured { confirmations: REQUIRED }));
-        assert_eq!(book.gap(&[Held { asset, ..utxo(9, 70, DEEP) }]), Gap::None, "{asset}");
+        assert_eq!(book.gap(&[OnChainBalance { asset, ..utxo(9, 70, DEEP) }]), Gap::None, "{asset}");
     }
 }
 
@@ -355,7 +355,7 @@ fn a_utxo_that_a_reorganisation_removed_is_no_difference() {
 fn any_deviation_of_a_balance_is_a_difference() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
     book.received(8, ETH, 900);
-    let balance = |chain: u128| Held { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
+    let balance = |chain: u128| OnChainBalance { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
     let gap = |chain: u128| book.gap(&[balance(chain)]);
     assert_eq!(gap(900), Gap::None);
     assert_eq!(gap(901), Gap::More(Amount::new(1)));
@@ -374,7 +374,7 @@ fn a_surplus_names_its_address_unless_there_are_several() {
     let account = Some(ACCOUNT);
     book.wallet(AddressDerived { address: client.clone(), path, account });
     book.received(8, ETH, 900);
-    let at = |address: &Address, chain: u128| Held {
+    let at = |address: &Address, chain: u128| OnChainBalance {
         address: address.clone(),
         asset: ETH,
         outpoint: None,
@@ -424,7 +424,7 @@ fn items_are_looked_for_wherever_they_are_expected() {
         ("rltc1qours", [seventh, eighth].into()),
     ];
     let expected = expected.map(|(address, items)| (address.parse().unwrap(), items));
-    assert_eq!(book.copied().1, Items::from(expected));
+    assert_eq!(book.copied().1, NftCandidates::from(expected));
 }
 
 #[test]
@@ -433,7 +433,7 @@ fn each_asset_of_a_wallet_is_compared_by_itself() {
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
     book.received(8, ETH, 900);
     book.received(9, usdc, 50);
-    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let other: Asset = "ethereum-dev/dai".parse().unwrap();
     let holdings = [held(ETH, 900), held(other, 7)];
     let compared = book.compare_all(&book.recorded(), &holdings);
@@ -450,8 +450,8 @@ fn too_many_items_of_strangers_are_a_difference_like_others() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
     book.received(8, ETH, 900);
     let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
-    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
-    let client = Held { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
+    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let client = OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
     let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
     let compared = book.compare_all(&book.recorded(), &holdings);
     let gaps: Vec<_> = compared.iter().map(DifferenceKind::gap).collect();
@@ -461,7 +461,7 @@ fn too_many_items_of_strangers_are_a_difference_like_others() {
 #[test]
 fn a_comparison_says_what_a_wallet_has_of_each_asset() {
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
-    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     // A token can be at several addresses of the wallet.
     let holdings = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
     let on_chain = totals(&[(WALLET, holdings)].into());
@@ -489,7 +489,7 @@ fn a_confirming_deposit_does_not_hide_a_shortfall() {
         let (deposit, mut seen) = seen(ETH);
         seen.block.height = height;
         book.put(deposit, DepositEvent::from(seen));
-        book.gap(&[Held { asset: ETH, outpoint: None, ..utxo(9, on_chain, DEEP) }])
+        book.gap(&[OnChainBalance { asset: ETH, outpoint: None, ..utxo(9, on_chain, DEEP) }])
     };
     assert_eq!(gap_at(block().height, 120), Gap::None);
     assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));

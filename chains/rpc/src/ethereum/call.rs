@@ -224,7 +224,7 @@ impl EthereumNode {
     }
 
     async fn own_receipt(&self, id: &Txid, block: &Block) -> Result<Receipt, NodeError> {
-        let receipt: Option<Receipt> = self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?;
+        let receipt: Option<Receipt> = self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?;
         let is_in_block = |receipt: &Receipt| receipt.outcome.is_of(id, &block.hash.0);
         receipt.filter(is_in_block).ok_or_else(|| self.chain_changed())
     }

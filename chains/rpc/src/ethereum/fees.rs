@@ -10,7 +10,7 @@ use alloy_primitives::{Bytes, U256};
 use alloy_sol_types::{SolCall, sol};
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::{Estimate, ethereum::Quote};
+use strongroom_chains::{Estimate, ethereum::EthereumTxParams};
 
 sol! {
     /// The fee getters of Optimism's `GasPriceOracle` predeploy.
@@ -31,7 +31,7 @@ const UNSIGNED_BYTES: u64 = 173;
 
 impl EthereumNode {
     /// The current fees for a confirmation in one of the next blocks.
-    pub async fn fee_suggestion(&self) -> Result<Quote, NodeError> {
+    pub async fn fee_suggestion(&self) -> Result<EthereumTxParams, NodeError> {
         #[derive(Deserialize)]
         struct History {
             /// The base fees of the requested block and of the next one. Right after a block, anvil has only the last.
@@ -39,16 +39,16 @@ impl EthereumNode {
             base_fees: Vec<Quantity>,
         }
         const METHOD: &str = "eth_feeHistory";
-        let history: History = self.rpc.ask(METHOD, json!(["0x1", "latest", []])).await?;
+        let history: History = self.rpc.request(METHOD, json!(["0x1", "latest", []])).await?;
         let Some(Quantity(next_base_fee)) = history.base_fees.last().copied() else {
             return Err(self.rpc.malformed(METHOD, "no base fee for the next block"));
         };
-        let Quantity(priority_fee) = self.rpc.ask("eth_maxPriorityFeePerGas", json!([])).await?;
+        let Quantity(priority_fee) = self.rpc.request("eth_maxPriorityFeePerGas", json!([])).await?;
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
         let publishing = ask_oracle(self, l1_fee).await?;
         let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
-        Ok(Quote { next_base_fee, priority_fee, gas, other_costs })
+        Ok(EthereumTxParams { next_base_fee, priority_fee, gas, other_costs })
     }
 }
 
@@ -66,7 +66,7 @@ async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128,
         return Ok(0);
     }
     let call = json!({ "to": ORACLE, "data": Bytes::from(function.abi_encode()) });
-    let answer: String = node.rpc.ask(METHOD, json!([call, "latest"])).await?;
+    let answer: String = node.rpc.request(METHOD, json!([call, "latest"])).await?;
     let amount = parse_returned(&answer);
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }

@@ -12,13 +12,13 @@ mod rejection;
 mod token;
 
 use crate::{
-    Answer, ChainNode, Endpoint, Holdings, IsOurs, NodeError, RejectionReason, ScanScope,
-    Submission, TransactionStatus,
+    NodeFuture, ChainNode, Endpoint, OnChainBalances, IsOurs, NodeError, RejectionReason, ScanScope,
+    BroadcastOutcome, TransactionStatus,
     collector::PaymentCollector,
     hash::Hash,
     port,
     progress::ScanProgress,
-    transport::{Dialect, Landmark, Transport},
+    transport::{RpcStyle, ChainIdCheck, Transport},
     verdict::interpret,
 };
 use alloy_primitives::U64;
@@ -45,13 +45,13 @@ pub struct EthereumNode {
 impl EthereumNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: Chain) -> Result<Self, NodeError> {
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: "eth_chainId",
             params: json!([]),
             read: |answer| quantity::parse(answer.as_str()?).map(|id| id.to_string()),
             expected: chain.id.to_string(),
         };
-        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
         Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 
@@ -69,7 +69,7 @@ impl EthereumNode {
     /// The account's balance in wei, after the block at this height.
     pub async fn balance(&self, account: &Address, height: u64) -> Result<u128, NodeError> {
         let Quantity(wei) =
-            self.rpc.ask("eth_getBalance", json!([account, U64::from(height)])).await?;
+            self.rpc.request("eth_getBalance", json!([account, U64::from(height)])).await?;
         Ok(wei)
     }
 
@@ -85,14 +85,14 @@ impl EthereumNode {
         }
         const METHOD: &str = "eth_getTransactionByHash";
         let transaction: Option<Response> =
-            self.rpc.ask(METHOD, json!([format!("0x{id}")])).await?;
+            self.rpc.request(METHOD, json!([format!("0x{id}")])).await?;
         let Some(Response { block, call }) = transaction else {
             return Ok(TransactionStatus::Unknown);
         };
         // The chain can change between these calls. If the answers don't match, the transaction
         // doesn't count as confirmed.
         let receipt: Option<Receipt> = match block {
-            Some(_) => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
+            Some(_) => self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?,
             None => None,
         };
         let Some(receipt) = receipt else { return Ok(TransactionStatus::InMempool) };
@@ -110,17 +110,17 @@ impl EthereumNode {
     }
 
     /// See [`ChainNode::submit`].
-    pub async fn submit(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
+    pub async fn submit(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "eth_sendRawTransaction";
         let raw = format!("0x{}", signed.raw);
-        let submission = match self.rpc.ask_once(METHOD, json!([raw]), None).await {
+        let submission = match self.rpc.request_once(METHOD, json!([raw]), None).await {
             Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, rejection::verdict)?,
         };
         // A confirmed transaction has used its own account nonce.
         let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
             && self.transaction_status(&signed.id).await? != TransactionStatus::Unknown;
-        Ok(if is_confirmed { Submission::AlreadyKnown } else { submission })
+        Ok(if is_confirmed { BroadcastOutcome::AlreadyKnown } else { submission })
     }
 
     async fn header(&self, block: Value) -> Result<Option<BlockRef>, NodeError> {
@@ -129,7 +129,7 @@ impl EthereumNode {
             number: Quantity<u64>,
             hash: Hash<BlockHash>,
         }
-        let header: Option<Header> = self.rpc.ask(BY_NUMBER, json!([block, false])).await?;
+        let header: Option<Header> = self.rpc.request(BY_NUMBER, json!([block, false])).await?;
         Ok(header.map(|header| BlockRef { height: header.number.0, hash: header.hash.0 }))
     }
 
@@ -140,7 +140,7 @@ impl EthereumNode {
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
-    ) -> Result<Option<port::Block>, NodeError> {
+    ) -> Result<Option<port::ScannedBlock>, NodeError> {
         let Some(block) = self.full_block(height).await? else { return Ok(None) };
         let network = self.chain.network;
         // Any transaction can contain a payment of a token.
@@ -175,7 +175,7 @@ impl EthereumNode {
     /// The block at this height of the best chain, with its transactions.
     async fn full_block(&self, height: u64) -> Result<Option<Block>, NodeError> {
         let block: Option<Block> =
-            self.rpc.ask(BY_NUMBER, json!([U64::from(height), true])).await?;
+            self.rpc.request(BY_NUMBER, json!([U64::from(height), true])).await?;
         if let Some(Block { number: Quantity(number), .. }) = block
             && number != height
         {
@@ -194,7 +194,7 @@ impl EthereumNode {
     ) -> Result<Option<Outcome>, NodeError> {
         let outcome = match outcomes.remove(id) {
             Some(outcome) => Some(outcome),
-            None => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
+            None => self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?,
         };
         Ok(outcome.filter(|outcome| outcome.is_of(id, &block.hash.0)))
     }
@@ -214,7 +214,7 @@ impl EthereumNode {
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<Txid, Outcome>, NodeError> {
         let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
-            match self.rpc.ask("eth_getBlockReceipts", request).await {
+            match self.rpc.request("eth_getBlockReceipts", request).await {
                 Err(error @ NodeError::WrongChain { .. }) => return Err(error),
                 answer => answer.unwrap_or_default(),
             };
@@ -222,14 +222,14 @@ impl EthereumNode {
         Ok(outcomes.map(|outcome| (outcome.id().clone(), outcome)).collect())
     }
 
-    async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<Holdings>, NodeError> {
+    async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, items, height } = scope;
         let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
         let hash = self.block_hash(height).await?.ok_or_else(chain_changed)?;
         let network = self.chain.network;
         let fungible: Vec<_> =
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
-        let mut holdings = Holdings::at(BlockRef { height, hash });
+        let mut holdings = OnChainBalances::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let coins = Amount::new(self.balance(address, height).await?);
@@ -253,11 +253,11 @@ impl EthereumNode {
 }
 
 impl ChainNode for EthereumNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(Self::tip(self))
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(Self::block_hash(self, height))
     }
 
@@ -266,26 +266,26 @@ impl ChainNode for EthereumNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<port::Block>> {
+    ) -> NodeFuture<'a, Option<port::ScannedBlock>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
-        Box::pin(async move { Ok(chains::Quote::new(&self.fee_suggestion().await?)) })
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.fee_suggestion().await?)) })
     }
 
     /// An account with delegated code (EIP-7702) counts too.
-    fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
+    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(async move {
             const METHOD: &str = "eth_getCode";
-            let code: String = self.rpc.ask(METHOD, json!([account, "latest"])).await?;
+            let code: String = self.rpc.request(METHOD, json!([account, "latest"])).await?;
             let code = code.strip_prefix("0x");
             let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
             Ok(!code.is_empty())
         })
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> Answer<'a, Option<&'static str>> {
+    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(token::why_unsupported(self, token))
     }
 
@@ -294,7 +294,7 @@ impl ChainNode for EthereumNode {
         from: &'a Address,
         payment: &'a Payment,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(self.try_payment(from, payment, tokens))
     }
 
@@ -303,7 +303,7 @@ impl ChainNode for EthereumNode {
         caller: &'a Address,
         intent: &'a Intent,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(self.try_function(caller, intent, tokens))
     }
 
@@ -313,15 +313,15 @@ impl ChainNode for EthereumNode {
         id: &'a Txid,
         block: &'a BlockRef,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Option<AssetAmounts>> {
+    ) -> NodeFuture<'a, Option<AssetAmounts>> {
         Box::pin(self.taken_by_call(caller, id, block, tokens))
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(Self::submit(self, signed))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 
@@ -330,21 +330,21 @@ impl ChainNode for EthereumNode {
         from: &'a Address,
         spends: &'a Spends,
         height: u64,
-    ) -> Answer<'a, Option<String>> {
+    ) -> NodeFuture<'a, Option<String>> {
         Box::pin(async move {
             let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
             let request = json!([from, U64::from(height)]);
-            let Quantity::<u64>(next) = self.rpc.ask("eth_getTransactionCount", request).await?;
+            let Quantity::<u64>(next) = self.rpc.request("eth_getTransactionCount", request).await?;
             let used = format!("account nonce {nonce} of the wallet is used");
             Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.answer()
     }
 }

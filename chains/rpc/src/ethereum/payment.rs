@@ -65,13 +65,13 @@ impl EthereumNode {
 
     /// Some token contracts return `false` instead of reverting. Others return nothing on success.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
-        let answer: String = self.rpc.ask("eth_call", json!([call, "latest"])).await?;
+        let answer: String = self.rpc.request("eth_call", json!([call, "latest"])).await?;
         Ok(answer != "0x" && quantity::parse_returned(&answer) == Some(0))
     }
 
     /// Simulates a transaction.
     pub(super) async fn try_call(&self, transaction: &Value) -> Result<Estimate, NodeError> {
-        match self.rpc.ask("eth_estimateGas", json!([transaction, "latest"])).await {
+        match self.rpc.request("eth_estimateGas", json!([transaction, "latest"])).await {
             Ok(Quantity(gas)) => Ok(Estimate::Succeeds { gas }),
             Err(NodeError::Rejected { code, message, .. }) if is_call_error(code, &message) => {
                 Ok(Estimate::Fails { reason: message })

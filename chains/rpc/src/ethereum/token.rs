@@ -179,7 +179,7 @@ pub(super) async fn why_unsupported(
     ] {
         let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
         let answer: Result<String, NodeError> =
-            node.rpc.ask("eth_call", json!([call, "latest"])).await;
+            node.rpc.request("eth_call", json!([call, "latest"])).await;
         match answer {
             // A contract that takes any call returns nothing, as WETH does. OETH returns two numbers.
             Ok(answer) if answer.len() >= "0x".len() + 64 => {
@@ -218,7 +218,7 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-    let answer: String = match node.rpc.ask("eth_call", json!([call, U64::from(height)])).await {
+    let answer: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await {
         Err(NodeError::Rejected { .. }) => {
             // It is the contract's answer only if the node still knows the state at that height.
             node.balance(account, height).await?;

@@ -1,20 +1,20 @@
 //! Client of the gate beside our own Lightning node. The gate's events count as blocks, and its orders as transactions.
 
 use crate::{
-    ChainNode, Endpoint, NodeError, Rejection, RejectionReason, ScanScope, Submission,
+    ChainNode, Endpoint, NodeError, BroadcastRejection, RejectionReason, ScanScope, BroadcastOutcome,
     TransactionStatus,
     collector::PaymentCollector,
-    port::{Answer, Block, Delay, Holdings, IsOurs, Liquidity},
-    transport::{Dialect, Landmark, Transport},
+    port::{NodeFuture, ScannedBlock, PendingReason, OnChainBalances, IsOurs, Liquidity},
+    transport::{RpcStyle, ChainIdCheck, Transport},
 };
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use strongroom_chains::{
     self as chains, Payment, SignedTx,
     lightning::{
-        Quote,
+        LightningTxParams,
         gate::{
-            Arrival, CreatedInvoice, Event, Failure, Funds, InvoiceRequest, Progress, Status,
+            GateDeposit, CreatedInvoice, GateEvent, InstructionFailure, GateFunds, InvoiceRequest, InstructionProgress, GateStatus,
             beginning,
         },
     },
@@ -31,24 +31,24 @@ pub struct LightningNode {
 impl LightningNode {
     /// Doesn't connect yet, so that the server can start while the gate is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: "status",
             params: json!({}),
             read: |status| Some(status.get("chain")?.as_str()?.to_owned()),
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, Dialect::Get, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![landmark])?;
         Ok(Self { rpc, network })
     }
 
-    async fn status(&self) -> Result<Status, NodeError> {
-        let status: Status = self.get("status").await?;
+    async fn status(&self) -> Result<GateStatus, NodeError> {
+        let status: GateStatus = self.get("status").await?;
         self.rpc.expect_chain(self.network.reference(), &status.chain)?;
         Ok(status)
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, NodeError> {
-        self.rpc.ask(path, json!({})).await
+        self.rpc.request(path, json!({})).await
     }
 
     async fn post<T: DeserializeOwned>(
@@ -66,7 +66,7 @@ impl LightningNode {
     }
 
     /// The event with this number. `None` if there is none yet.
-    async fn event(&self, number: u64) -> Result<Option<Event>, NodeError> {
+    async fn event(&self, number: u64) -> Result<Option<GateEvent>, NodeError> {
         if number > self.status().await?.last.height {
             return Ok(None);
         }
@@ -76,9 +76,9 @@ impl LightningNode {
     async fn progress(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         Ok(match self.get(&format!("orders/{id}")).await? {
             // A failed order has had no effect, and can be submitted again.
-            Progress::Unknown | Progress::Failed { .. } => TransactionStatus::Unknown,
-            Progress::Pending { .. } => TransactionStatus::InMempool,
-            Progress::Done { at, cost } => {
+            InstructionProgress::Unknown | InstructionProgress::Failed { .. } => TransactionStatus::Unknown,
+            InstructionProgress::Pending { .. } => TransactionStatus::InMempool,
+            InstructionProgress::Done { at, cost } => {
                 TransactionStatus::in_block(at, self.status().await?.last.height, true, Some(cost))
             }
         })
@@ -98,11 +98,11 @@ impl LightningNode {
 }
 
 impl ChainNode for LightningNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(async move { Ok(self.status().await?.last) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move {
             if height == 0 {
                 return Ok(Some(beginning().hash));
@@ -116,14 +116,14 @@ impl ChainNode for LightningNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>> {
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(async move {
             let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
             if height == 0 {
                 return Ok(Some(payments.into_block(beginning(), None)));
             }
             let Some(event) = self.event(height).await? else { return Ok(None) };
-            if let Some(Arrival { to, amount, place }) = event.arrival
+            if let Some(GateDeposit { to, amount, place }) = event.arrival
                 && (payments.is_ours)(&to)
             {
                 // An invoice doesn't tell who has paid it.
@@ -137,46 +137,46 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
-            let Status { now, .. } = self.status().await?;
-            Ok(chains::Quote::new(&Quote { now }))
+            let GateStatus { now, .. } = self.status().await?;
+            Ok(chains::TxParams::new(&LightningTxParams { now }))
         })
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(async move {
             let body = signed.raw.as_slice().to_vec();
             Ok(match self.post("orders", "application/octet-stream", body).await? {
-                Progress::Pending { .. } | Progress::Done { .. } => Submission::Accepted,
-                Progress::Failed { reason, message } => {
+                InstructionProgress::Pending { .. } | InstructionProgress::Done { .. } => BroadcastOutcome::Accepted,
+                InstructionProgress::Failed { reason, message } => {
                     let reason = match reason {
-                        Failure::Expired => RejectionReason::Expired,
-                        Failure::Capacity | Failure::NoRoute => RejectionReason::Undeliverable,
-                        Failure::Invalid => RejectionReason::Invalid,
+                        InstructionFailure::Expired => RejectionReason::Expired,
+                        InstructionFailure::Capacity | InstructionFailure::NoRoute => RejectionReason::Undeliverable,
+                        InstructionFailure::Invalid => RejectionReason::Invalid,
                     };
-                    Submission::Rejected(Rejection { reason, message })
+                    BroadcastOutcome::Rejected(BroadcastRejection { reason, message })
                 }
-                Progress::Unknown => {
+                InstructionProgress::Unknown => {
                     return Err(self.rpc.malformed("orders", "it has lost the order"));
                 }
             })
         })
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.progress(id))
     }
 
-    fn waits_for<'a>(&'a self, id: &'a Txid) -> Answer<'a, Option<Delay>> {
+    fn waits_for<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
         Box::pin(async move {
             Ok(match self.get(&format!("orders/{id}")).await? {
-                Progress::Pending { waits_for: reason, action } => Some(Delay { reason, action }),
-                Progress::Done { .. } => {
+                InstructionProgress::Pending { waits_for: reason, action } => Some(PendingReason { reason, action }),
+                InstructionProgress::Done { .. } => {
                     let reason = "the node has done it, and the log notes it next".to_owned();
-                    Some(Delay { reason, action: None })
+                    Some(PendingReason { reason, action: None })
                 }
-                Progress::Unknown | Progress::Failed { .. } => None,
+                InstructionProgress::Unknown | InstructionProgress::Failed { .. } => None,
             })
         })
     }
@@ -185,25 +185,25 @@ impl ChainNode for LightningNode {
         &'a self,
         to: &'a Address,
         amount: Amount,
-    ) -> Answer<'a, Option<PaymentRequest>> {
+    ) -> NodeFuture<'a, Option<PaymentRequest>> {
         Box::pin(async move { self.invoice(to, amount).await.map(Some) })
     }
 
-    fn liquidity(&self) -> Answer<'_, Option<Liquidity>> {
+    fn liquidity(&self) -> NodeFuture<'_, Option<Liquidity>> {
         Box::pin(async move {
-            let Status { node, funding, can_send, can_receive, .. } = self.status().await?;
-            let Funds { total, in_channels, in_limbo, .. } = self.get("funds").await?;
+            let GateStatus { node, funding, can_send, can_receive, .. } = self.status().await?;
+            let GateFunds { total, in_channels, in_limbo, .. } = self.get("funds").await?;
             let liquidity =
                 Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
             Ok(Some(liquidity))
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(async move {
             let address = self.status().await?.wallet;
-            let Funds { at, total, .. } = self.get("funds").await?;
-            let mut holdings = Holdings::at(at);
+            let GateFunds { at, total, .. } = self.get("funds").await?;
+            let mut holdings = OnChainBalances::at(at);
             if scope.addresses.contains(&address) {
                 holdings.add(&address, self.network.native_asset(), Some(total));
             }
@@ -211,7 +211,7 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(async { Ok(Some(0)) })
     }
 }

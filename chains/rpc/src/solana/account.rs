@@ -6,7 +6,7 @@ use super::{At, SolanaNode};
 use crate::{
     NodeError, ScanScope,
     collector::PaymentCollector,
-    port::{Held, Holdings},
+    port::{OnChainBalance, OnChainBalances},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
@@ -127,7 +127,7 @@ impl SolanaNode {
     ) -> Result<(u64, Vec<Option<Account>>), NodeError> {
         const METHOD: &str = "getMultipleAccounts";
         let request = json!([addresses, { "commitment": "finalized", "encoding": "base64" }]);
-        let answer: At<Vec<Option<Response>>> = self.rpc.ask(METHOD, request).await?;
+        let answer: At<Vec<Option<Response>>> = self.rpc.request(METHOD, request).await?;
         if answer.value.len() != addresses.len() {
             return Err(self.rpc.malformed(METHOD, "another number of accounts"));
         }
@@ -225,7 +225,7 @@ impl SolanaNode {
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
-    ) -> Result<Option<Holdings>, NodeError> {
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
         let wanted: Vec<_> =
             addresses.iter().flat_map(|owner| self.places(owner, tokens)).collect();
@@ -241,12 +241,12 @@ impl SolanaNode {
                     let coins = Amount::new(account.lamports.into());
                     if asset.is_native() { Some(coins) } else { account.tokens() }
                 });
-                held.push(Held::balance(address, *asset, amount.unwrap_or_default()));
+                held.push(OnChainBalance::balance(address, *asset, amount.unwrap_or_default()));
             }
         }
         let missing_block = || self.rpc.unavailable("it lacks the block of these balances");
         let hash = self.hash_at(height).await?.ok_or_else(missing_block)?;
-        Ok(Some(Holdings { held, ..Holdings::at(BlockRef { height, hash }) }))
+        Ok(Some(OnChainBalances { held, ..OnChainBalances::at(BlockRef { height, hash }) }))
     }
 
     /// The accounts in which an address has its coins and each token: owner, asset, and the account's address.

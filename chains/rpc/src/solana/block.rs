@@ -8,7 +8,7 @@ use super::{ANY_VERSION, SolanaNode};
 use crate::{
     NodeError,
     collector::PaymentCollector,
-    port::{Block, IsOurs},
+    port::{ScannedBlock, IsOurs},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -114,7 +114,7 @@ impl SolanaNode {
             "maxSupportedTransactionVersion": ANY_VERSION,
         });
         let response: Result<Option<Response>, _> =
-            self.rpc.ask("getBlock", json!([slot, options])).await;
+            self.rpc.request("getBlock", json!([slot, options])).await;
         match response {
             Ok(Some(block)) => Ok(Slot::Block(block)),
             Ok(None) => Ok(Slot::NotYet),
@@ -139,7 +139,7 @@ impl SolanaNode {
     async fn hash_before(&self, slot: u64) -> Result<BlockHash, NodeError> {
         let lacks = || self.rpc.unavailable(format!("it lacks the block at slot {slot}"));
         let request = json!([slot, 1, { "commitment": "finalized" }]);
-        let next: Vec<u64> = self.rpc.ask("getBlocksWithLimit", request).await?;
+        let next: Vec<u64> = self.rpc.request("getBlocksWithLimit", request).await?;
         match self.slot(*next.first().ok_or_else(lacks)?, "none").await? {
             Slot::Block(next) if next.parent_slot < slot => Ok(next.previous_blockhash),
             Slot::Block(_) | Slot::Skipped | Slot::NotYet => Err(lacks()),
@@ -152,7 +152,7 @@ impl SolanaNode {
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
-    ) -> Result<Option<Block>, NodeError> {
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         let response = match self.slot(height, "accounts").await? {
             Slot::Block(response) => response,

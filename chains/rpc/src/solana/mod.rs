@@ -12,10 +12,10 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
-    port::{Answer, Block, Holdings, IsOurs},
+    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
+    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
     progress::ScanProgress,
-    transport::{Dialect, Landmark, Transport},
+    transport::{RpcStyle, ChainIdCheck, Transport},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
@@ -26,7 +26,7 @@ use std::{
 };
 use strongroom_chains::{
     self as chains, Estimate, Payment, SignedTx,
-    solana::{Quote, opened_account_indices, receipt},
+    solana::{SolanaTxParams, opened_account_indices, receipt},
 };
 use strongroom_domain::{
     Address, Amount, BlockHash, Bytes, Network, Token, Tokens, Txid, deposit::BlockRef,
@@ -110,29 +110,29 @@ impl SolanaNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // A network's CAIP-2 id has only the first 32 characters of the hash.
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: "getGenesisHash",
             params: json!([]),
             read: |answer| Some(answer.as_str()?.chars().take(32).collect()),
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
         Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
     }
 
     /// The last slot that the cluster has finalised. It has a block.
     async fn last_slot(&self) -> Result<u64, NodeError> {
-        self.rpc.ask("getSlot", json!([{ "commitment": "finalized" }])).await
+        self.rpc.request("getSlot", json!([{ "commitment": "finalized" }])).await
     }
 
     /// The blockhash and the prices for a transaction that is planned now. Remembers when the blockhash
     /// expires, because a transaction can't enter a block after that.
-    async fn current_quote(&self) -> Result<Quote, NodeError> {
+    async fn current_quote(&self) -> Result<SolanaTxParams, NodeError> {
         let options = json!([{ "commitment": "confirmed" }]);
-        let latest: At<LatestBlockhash> = self.rpc.ask("getLatestBlockhash", options).await?;
+        let latest: At<LatestBlockhash> = self.rpc.request("getLatestBlockhash", options).await?;
         let LatestBlockhash { blockhash, last_valid_block_height } = latest.value;
         let recent_fees: Vec<RecentFee> =
-            self.rpc.ask("getRecentPrioritizationFees", json!([])).await?;
+            self.rpc.request("getRecentPrioritizationFees", json!([])).await?;
         let mut unit_prices: Vec<u64> =
             recent_fees.iter().map(|fee| fee.prioritization_fee).collect();
         unit_prices.sort_unstable();
@@ -140,13 +140,13 @@ impl SolanaNode {
         let upper_quartile = unit_prices.get(unit_prices.len() * 3 / 4).copied();
         let unit_price = upper_quartile.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
         // The deposit that the network demands for the receipt, an account with one byte.
-        let rent: u64 = self.rpc.ask("getMinimumBalanceForRentExemption", json!([1])).await?;
+        let rent: u64 = self.rpc.request("getMinimumBalanceForRentExemption", json!([1])).await?;
         let mut blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
         if blockhashes.iter().all(|(earlier, _)| *earlier != blockhash) {
             blockhashes.truncate(VALID_FOR_BLOCKS);
             blockhashes.push_front((blockhash.clone(), last_valid_block_height));
         }
-        Ok(Quote { blockhash, unit_price, rent })
+        Ok(SolanaTxParams { blockhash, unit_price, rent })
     }
 
     /// See [`ChainNode::status`]. A failed transaction has changed nothing except for its fee, so it
@@ -154,7 +154,7 @@ impl SolanaNode {
     async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
-            self.rpc.ask("getSignatureStatuses", request).await?;
+            self.rpc.request("getSignatureStatuses", request).await?;
         let status = status.value.into_iter().next().flatten();
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
@@ -182,7 +182,7 @@ impl SolanaNode {
             "commitment": "finalized", "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION,
         });
         let executed: Option<ExecutedTransaction> =
-            self.rpc.ask(METHOD, json!([id, options])).await?;
+            self.rpc.request(METHOD, json!([id, options])).await?;
         let Some(ExecutedTransaction { transaction: (base64, _), meta }) = executed else {
             return Err(self.rpc.unavailable(format!("it lacks the transaction {id}")));
         };
@@ -204,7 +204,7 @@ impl SolanaNode {
     /// signature, and signers can sign the same payment more than once.
     async fn receipt_creator(&self, account: &Address) -> Result<Option<Bytes>, NodeError> {
         let request = json!([account, { "commitment": "finalized" }]);
-        let mentions: Vec<Mention> = self.rpc.ask("getSignaturesForAddress", request).await?;
+        let mentions: Vec<Mention> = self.rpc.request("getSignaturesForAddress", request).await?;
         // The node returns the newest first. This begins with the oldest, because strangers can pay to the
         // account after it was created.
         let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());
@@ -219,7 +219,7 @@ impl SolanaNode {
 }
 
 impl ChainNode for SolanaNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(async move {
             let height = self.last_slot().await?;
             let hash = self.hash_at(height).await?;
@@ -228,7 +228,7 @@ impl ChainNode for SolanaNode {
         })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(self.hash_at(height))
     }
 
@@ -237,19 +237,19 @@ impl ChainNode for SolanaNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>> {
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
-        Box::pin(async move { Ok(chains::Quote::new(&self.current_quote().await?)) })
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.current_quote().await?)) })
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
+    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(self.is_of_program(account))
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> Answer<'a, Option<&'static str>> {
+    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(Self::why_unsupported(self, token.id.contract()))
     }
 
@@ -258,32 +258,32 @@ impl ChainNode for SolanaNode {
         from: &'a Address,
         payment: &'a Payment,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(self.try_payment(from, payment, tokens))
     }
 
-    fn simulate<'a>(&'a self, unsigned: &'a Bytes) -> Answer<'a, Estimate> {
+    fn simulate<'a>(&'a self, unsigned: &'a Bytes) -> NodeFuture<'a, Estimate> {
         Box::pin(self.run(unsigned))
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 
-    fn spender<'a>(&'a self, used: &'a SingleUse, _since: u64) -> Answer<'a, Option<Bytes>> {
+    fn spender<'a>(&'a self, used: &'a SingleUse, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         let SingleUse::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(self.receipt_creator(receipt))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.answer()
     }
 }

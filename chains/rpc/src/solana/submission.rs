@@ -7,7 +7,7 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    NodeError, RejectionReason, Submission,
+    NodeError, RejectionReason, BroadcastOutcome,
     transport::shorten,
     verdict::{Verdict, interpret},
 };
@@ -82,15 +82,15 @@ impl SolanaNode {
             "encoding": "base64", "commitment": "confirmed", "sigVerify": false, "replaceRecentBlockhash": true,
         });
         let parameters = json!([STANDARD.encode(unsigned), options]);
-        let simulated: At<Simulated> = self.rpc.ask("simulateTransaction", parameters).await?;
+        let simulated: At<Simulated> = self.rpc.request("simulateTransaction", parameters).await?;
         Ok(simulated.value.estimate())
     }
 
-    pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
+    pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "sendTransaction";
         let options = json!({ "encoding": "base64", "preflightCommitment": "confirmed" });
         let request = json!([STANDARD.encode(signed.raw.as_slice()), options]);
-        let submission = match self.rpc.ask_once::<Txid>(METHOD, request, None).await {
+        let submission = match self.rpc.request_once::<Txid>(METHOD, request, None).await {
             Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, verdict)?,
         };
@@ -111,7 +111,7 @@ impl SolanaNode {
         };
         let Some(last) = last else { return Ok(false) };
         let height: u64 =
-            self.rpc.ask("getBlockHeight", json!([{ "commitment": "confirmed" }])).await?;
+            self.rpc.request("getBlockHeight", json!([{ "commitment": "confirmed" }])).await?;
         Ok(height <= last)
     }
 }

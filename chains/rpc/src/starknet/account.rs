@@ -2,7 +2,7 @@
 //! network's nonce 0, so its first payment has nonce 1 on the network, and 0 in the log.
 
 use super::{CONTRACT_NOT_FOUND, StarknetNode, at, felt::Felt};
-use crate::{NodeError, ScanScope, port::Holdings};
+use crate::{NodeError, ScanScope, port::OnChainBalances};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
@@ -77,7 +77,7 @@ impl StarknetNode {
             "transactions": [transaction],
             "simulation_flags": ["SKIP_VALIDATE", "SKIP_FEE_CHARGE"],
         });
-        let tried: Vec<Simulated> = self.rpc.ask(METHOD, request).await?;
+        let tried: Vec<Simulated> = self.rpc.request(METHOD, request).await?;
         let [Simulated { fee_estimation, transaction_trace }] = tried.as_slice() else {
             return Err(self.rpc.malformed(METHOD, "expected the result of one transaction"));
         };
@@ -94,7 +94,7 @@ impl StarknetNode {
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
-    ) -> Result<Option<Holdings>, NodeError> {
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, height, .. } = scope;
         let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
         let hash = self.header(&at(height)).await?.ok_or_else(chain_changed)?.at().hash;
@@ -103,7 +103,7 @@ impl StarknetNode {
         let assets = [native].into_iter().chain(token_assets);
         let assets = assets.filter_map(|asset| Some((asset, contract(asset, tokens)?)));
         let assets: Vec<_> = assets.collect();
-        let mut holdings = Holdings::at(BlockRef { height, hash });
+        let mut holdings = OnChainBalances::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             for (asset, token) in &assets {

@@ -6,13 +6,13 @@ use crate::{
     NodeError, TransactionStatus,
     collector::PaymentCollector,
     moved::has_moved,
-    port::{Block, IsOurs},
+    port::{ScannedBlock, IsOurs},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    starknet::{Quote, Word, asset_of, felt, keccak, spell},
+    starknet::{StarknetTxParams, Word, asset_of, felt, keccak, spell},
 };
 use strongroom_domain::{Amount, Network, Tokens, Txid, deposit::BlockRef};
 
@@ -94,8 +94,8 @@ impl Header {
         BlockRef { height: self.block_number, hash: self.block_hash.id().into() }
     }
 
-    pub(super) fn prices(&self) -> Option<Quote> {
-        Some(Quote {
+    pub(super) fn prices(&self) -> Option<StarknetTxParams> {
+        Some(StarknetTxParams {
             l1_gas: self.l1_gas_price.price_in_fri.units()?,
             l2_gas: self.l2_gas_price.price_in_fri.units()?,
             l1_data_gas: self.l1_data_gas_price.price_in_fri.units()?,
@@ -160,7 +160,7 @@ impl StarknetNode {
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
-    ) -> Result<Option<Block>, NodeError> {
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let request = json!({ "block_id": at(height) });
         let block: Option<WholeBlock> = self.find(WHOLE_BLOCK, request, BLOCK_NOT_FOUND).await?;
         let Some(WholeBlock { block_hash, parent_hash, transactions }) = block else {
@@ -212,7 +212,7 @@ impl StarknetNode {
         let (Some(height), Some(block)) = (receipt.block_number, receipt.block_hash) else {
             return Ok(TransactionStatus::InMempool);
         };
-        let sent: Sent = self.rpc.ask("starknet_getTransactionByHash", request()).await?;
+        let sent: Sent = self.rpc.request("starknet_getTransactionByHash", request()).await?;
         let has_moved = sent.has_moved(self.network, &receipt);
         let has_moved =
             has_moved.map_err(|reason| self.rpc.malformed(METHOD, &format!("{id}: {reason}")))?;
@@ -242,7 +242,7 @@ impl StarknetNode {
             return Ok(own);
         };
         let first = self.first_block(&account.0, height).await?;
-        let block: WholeBlock = self.rpc.ask(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
+        let block: WholeBlock = self.rpc.request(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
         let is_first = |candidate: &&WithReceipt| {
             let has_number_0 =
                 candidate.transaction.get("nonce").is_some_and(|nonce| nonce == "0x0");

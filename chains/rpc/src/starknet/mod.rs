@@ -7,11 +7,11 @@ mod felt;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
     error::absent_if,
-    port::{Answer, Block, Holdings, IsOurs},
+    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
     progress::ScanProgress,
-    transport::{Dialect, Landmark, Transport},
+    transport::{RpcStyle, ChainIdCheck, Transport},
 };
 use block::Header;
 use serde::de::DeserializeOwned;
@@ -40,13 +40,13 @@ impl StarknetNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: "starknet_chainId",
             params: json!({}),
             read: |answer| answer.as_str().map(str::to_owned),
             expected: format!("0x{}", hex::encode(network.reference())),
         };
-        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
@@ -57,7 +57,7 @@ impl StarknetNode {
         params: Value,
         missing: i64,
     ) -> Result<Option<T>, NodeError> {
-        absent_if(self.rpc.ask(method, params).await, |code, _| code == missing)
+        absent_if(self.rpc.request(method, params).await, |code, _| code == missing)
     }
 
     async fn last_block(&self) -> Result<Header, NodeError> {
@@ -67,11 +67,11 @@ impl StarknetNode {
 }
 
 impl ChainNode for StarknetNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(async move { Ok(self.last_block().await?.at()) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move { Ok(self.header(&at(height)).await?.map(|header| header.at().hash)) })
     }
 
@@ -80,15 +80,15 @@ impl ChainNode for StarknetNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>> {
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let prices = self.last_block().await?.prices();
             let unknown = || self.rpc.unavailable("it doesn't tell the prices of gas");
-            Ok(chains::Quote::new(&prices.ok_or_else(unknown)?))
+            Ok(chains::TxParams::new(&prices.ok_or_else(unknown)?))
         })
     }
 
@@ -97,15 +97,15 @@ impl ChainNode for StarknetNode {
         from: &'a Address,
         payment: &'a Payment,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(self.try_payment(from, payment, tokens))
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 
@@ -114,7 +114,7 @@ impl ChainNode for StarknetNode {
         from: &'a Address,
         spends: &'a Spends,
         height: u64,
-    ) -> Answer<'a, Option<String>> {
+    ) -> NodeFuture<'a, Option<String>> {
         Box::pin(async move {
             let Spends::AccountNonce(number) = spends else { return Ok(None) };
             // The network's nonces are higher by 1 than the log's, because an account's deployment has the first.
@@ -129,11 +129,11 @@ impl ChainNode for StarknetNode {
         })
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.answer()
     }
 }

@@ -5,7 +5,7 @@
 
 use super::{StarknetNode, felt::Felt};
 use crate::{
-    NodeError, Rejection, RejectionReason, Submission,
+    NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome,
     verdict::{Verdict, interpret},
 };
 use serde::Deserialize;
@@ -37,19 +37,19 @@ const fn verdict(code: i64) -> Option<Verdict> {
 
 impl StarknetNode {
     /// An account's first payment follows the account's deployment. A node takes both at once.
-    pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
+    pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let Some(submission) = submission(self.network, signed.raw.as_slice()) else {
             return Err(self.rpc.malformed("submission", "the bytes are no transaction of ours"));
         };
         if let Some(first) = &submission.first
-            && let Submission::Rejected(rejection) = self.deploy(&submission.from, first).await?
+            && let BroadcastOutcome::Rejected(rejection) = self.deploy(&submission.from, first).await?
             // If it is superseded, another transaction has used number 0, and the payment can follow.
             && rejection.reason != RejectionReason::Superseded
         {
-            return Ok(Submission::Rejected(rejection));
+            return Ok(BroadcastOutcome::Rejected(rejection));
         }
         let submitted = self.submit_one(&submission.payment, Some(signed)).await?;
-        if let Submission::Rejected(Rejection { reason: RejectionReason::Invalid, message }) =
+        if let BroadcastOutcome::Rejected(BroadcastRejection { reason: RejectionReason::Invalid, message }) =
             &submitted
             && self.nonce(&submission.from, &json!("latest")).await?.is_none()
         {
@@ -65,11 +65,11 @@ impl StarknetNode {
         &self,
         account: &Word,
         first: &AccountDeployment,
-    ) -> Result<Submission, NodeError> {
+    ) -> Result<BroadcastOutcome, NodeError> {
         match self.nonce(account, &json!("latest")).await? {
             None => self.submit_one(&first.deployment, None).await,
             Some(0) => self.submit_one(&first.instead, None).await,
-            Some(_) => Ok(Submission::AlreadyKnown),
+            Some(_) => Ok(BroadcastOutcome::AlreadyKnown),
         }
     }
 
@@ -78,16 +78,16 @@ impl StarknetNode {
         &self,
         transaction: &Value,
         signed: Option<&SignedTx>,
-    ) -> Result<Submission, NodeError> {
+    ) -> Result<BroadcastOutcome, NodeError> {
         let (method, request) = if transaction["type"] == "DEPLOY_ACCOUNT" {
             let request = json!({ "deploy_account_transaction": transaction });
             ("starknet_addDeployAccountTransaction", request)
         } else {
             ("starknet_addInvokeTransaction", json!({ "invoke_transaction": transaction }))
         };
-        match self.rpc.ask_once(method, request, None).await {
+        match self.rpc.request_once(method, request, None).await {
             Ok(Response { transaction_hash }) => {
-                let Some(signed) = signed else { return Ok(Submission::Accepted) };
+                let Some(signed) = signed else { return Ok(BroadcastOutcome::Accepted) };
                 self.rpc.accepted(method, &transaction_hash.id().into(), signed)
             }
             Err(error) => interpret(error, |code, _| verdict(code)),

@@ -2,7 +2,7 @@
 //! Topics and selectors are literals, so that these tests don't depend on the declarations that they check.
 
 use super::{Answers, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
-use crate::{Arrival, Items, ScanScope, connect};
+use crate::{IncomingPayment, NftCandidates, ScanScope, connect};
 use serde_json::{Value, json};
 use strongroom_chains::{Estimate, Payment};
 use strongroom_domain::{Address, Amount, Asset, Network, Tokens};
@@ -36,7 +36,7 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     ];
     let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
     let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
-    let describe = |Arrival { place, asset, amount, senders, to, .. }: &Arrival| {
+    let describe = |IncomingPayment { place, asset, amount, senders, to, .. }: &IncomingPayment| {
         let from = senders.as_ref().unwrap().first().unwrap();
         format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
     };
@@ -156,7 +156,7 @@ async fn each_token_standard_has_its_own_balance_call() {
         let asset: Asset = format!("ethereum/token{item}").parse().unwrap();
         let owner: Address = format!("0x{:040x}", 0x777).parse().unwrap();
         let items =
-            Items::from([(owner.clone(), asset.item().map(|_| asset).into_iter().collect())]);
+            NftCandidates::from([(owner.clone(), asset.item().map(|_| asset).into_iter().collect())]);
         let node = connect(Network::ETHEREUM, serve(evm_call(&data, &result)).await).unwrap();
         let scope = ScanScope { addresses: &[owner], tokens: &tokens, items: &items, height: 5 };
         let holdings = node.holdings(scope).await.unwrap().unwrap();

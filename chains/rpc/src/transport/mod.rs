@@ -7,7 +7,7 @@
 use crate::{
     endpoint::{Endpoint, Login},
     error::NodeError,
-    port::Submission,
+    port::BroadcastOutcome,
 };
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -58,7 +58,7 @@ struct Reply {
 
 /// The form in which a node takes calls.
 #[derive(Clone, Copy)]
-pub(crate) enum Dialect {
+pub(crate) enum RpcStyle {
     /// With the field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of answers.
     JsonRpc(&'static str),
     /// A method is a path below the node's URL, to which the parameters are posted as a JSON object.
@@ -68,7 +68,7 @@ pub(crate) enum Dialect {
 }
 
 /// A question by which a node shows its chain.
-pub(crate) struct Landmark {
+pub(crate) struct ChainIdCheck {
     pub(crate) method: &'static str,
     pub(crate) params: Value,
     /// Takes the part out of the answer that must be `expected`.
@@ -79,8 +79,8 @@ pub(crate) struct Landmark {
 pub(crate) struct Transport {
     http: reqwest::Client,
     endpoint: Endpoint,
-    dialect: Dialect,
-    landmarks: Vec<Landmark>,
+    dialect: RpcStyle,
+    landmarks: Vec<ChainIdCheck>,
     /// Reset by every outage, because another node may answer at the same address afterwards.
     is_chain_checked: AtomicBool,
     next_id: AtomicU64,
@@ -91,8 +91,8 @@ impl Transport {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub(crate) fn new(
         endpoint: Endpoint,
-        dialect: Dialect,
-        landmarks: Vec<Landmark>,
+        dialect: RpcStyle,
+        landmarks: Vec<ChainIdCheck>,
     ) -> Result<Self, NodeError> {
         let builder = match endpoint.tls.as_deref() {
             Some(tls) => reqwest::Client::builder().use_preconfigured_tls(tls.clone()),
@@ -115,7 +115,7 @@ impl Transport {
     }
 
     /// Calls a method that is safe to repeat. For a result that may be `null`, `T` must be `Option` or `()`.
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn request<T: DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
@@ -125,7 +125,7 @@ impl Transport {
     }
 
     /// Calls a method that must not be repeated after its answer was lost. Without a `limit`, the endpoint's applies.
-    pub(crate) async fn ask_once<T: DeserializeOwned>(
+    pub(crate) async fn request_once<T: DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
@@ -139,7 +139,7 @@ impl Transport {
         if self.is_chain_checked.load(Ordering::Acquire) {
             return Ok(());
         }
-        for Landmark { method, params, read, expected } in &self.landmarks {
+        for ChainIdCheck { method, params, read, expected } in &self.landmarks {
             let answer =
                 match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
                     // For example, the node has not loaded the block yet that identifies its network.
@@ -228,16 +228,16 @@ impl Transport {
     ) -> Result<Option<Box<RawValue>>, NodeError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let request = match self.dialect {
-            Dialect::JsonRpc(version) => {
+            RpcStyle::JsonRpc(version) => {
                 let call =
                     json!({ "jsonrpc": version, "id": id, "method": method, "params": params });
                 self.http.post(self.endpoint.url.clone()).json(&call)
             }
-            Dialect::Get => self.http.get(self.path(method)).query(params),
-            Dialect::Post => self.http.post(self.path(method)).json(params),
+            RpcStyle::Get => self.http.get(self.path(method)).query(params),
+            RpcStyle::Post => self.http.post(self.path(method)).json(params),
         };
         let (status, body) = self.exchange(method, request.timeout(limit)).await?;
-        if let Dialect::JsonRpc(_) = self.dialect {
+        if let RpcStyle::JsonRpc(_) = self.dialect {
             return self.parse_reply(method, id, status, &body);
         }
         match serde_json::from_slice(&body) {
@@ -258,7 +258,7 @@ impl Transport {
     ) -> Result<(u16, Vec<u8>), NodeError> {
         let login = self.endpoint.login().await.map_err(|reason| self.unavailable(reason))?;
         if let Some(Login { user, password }) = login {
-            request = if let Dialect::JsonRpc(_) = self.dialect {
+            request = if let RpcStyle::JsonRpc(_) = self.dialect {
                 request.basic_auth(user, Some(password.as_str()))
             } else {
                 // Services take their key in a header of their own.
@@ -341,9 +341,9 @@ impl Transport {
         method: &str,
         id: &Txid,
         meant: &SignedTx,
-    ) -> Result<Submission, NodeError> {
+    ) -> Result<BroadcastOutcome, NodeError> {
         if *id == meant.id {
-            return Ok(Submission::Accepted);
+            return Ok(BroadcastOutcome::Accepted);
         }
         let reason = format!("the bytes are transaction {id}, the caller meant {}", meant.id);
         Err(self.malformed(method, &reason))

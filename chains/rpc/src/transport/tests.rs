@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{BODY_LIMIT, Dialect, Transport};
+use super::{BODY_LIMIT, RpcStyle, Transport};
 use crate::{Credentials, Endpoint, NodeError};
 
 /// Answers every request with the same bytes, each on its own connection. Never answers if `answer`
@@ -35,7 +35,7 @@ async fn serve(answer: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize
     });
     let endpoint = Endpoint::new(&url, Credentials::None).unwrap();
     let endpoint = endpoint.with_time_limit(Duration::from_millis(limit));
-    (Transport::new(endpoint, Dialect::JsonRpc("2.0"), Vec::new()).unwrap(), request_count)
+    (Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), Vec::new()).unwrap(), request_count)
 }
 
 async fn read_request(stream: &mut TcpStream) {
@@ -59,8 +59,8 @@ enum Repeat {
 
 async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> {
     match repeat {
-        Repeat::Idempotent => transport.ask("method", json!([])).await,
-        Repeat::Never => transport.ask_once("method", json!([]), None).await,
+        Repeat::Idempotent => transport.request("method", json!([])).await,
+        Repeat::Never => transport.request_once("method", json!([]), None).await,
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     NodeError, ScanScope,
     abi::{IERC20, IRebasing},
     moved::{HAS_SHARES, units},
-    port::Holdings,
+    port::OnChainBalances,
 };
 use alloy_primitives::{Address as EvmAddress, U256};
 use alloy_sol_types::SolCall;
@@ -116,9 +116,9 @@ impl TronNode {
     pub(super) async fn balances(
         &self,
         scope: ScanScope<'_>,
-    ) -> Result<Option<Holdings>, NodeError> {
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
-        let mut holdings = Holdings::at(self.last_block().await?.at());
+        let mut holdings = OnChainBalances::at(self.last_block().await?.at());
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let request = json!({ "address": address, "visible": true });

@@ -7,7 +7,7 @@ use crate::{
     collector::PaymentCollector,
     hash::Hash,
     moved::has_moved,
-    port::{Block, IsOurs},
+    port::{ScannedBlock, IsOurs},
 };
 use alloy_sol_types::SolEvent;
 use serde::Deserialize;
@@ -200,7 +200,7 @@ impl TronNode {
         height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
-    ) -> Result<Option<Block>, NodeError> {
+    ) -> Result<Option<ScannedBlock>, NodeError> {
         let Some(response) = self.block_at(height).await? else { return Ok(None) };
         let outcomes = self.outcomes(height, response.transactions.len()).await?;
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);

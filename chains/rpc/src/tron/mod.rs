@@ -9,14 +9,14 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
-    port::{Answer, Block, Holdings, IsOurs},
+    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
+    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
     progress::ScanProgress,
-    transport::{Dialect, Landmark, Transport},
+    transport::{RpcStyle, ChainIdCheck, Transport},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::Quote};
+use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::TronTxParams};
 use strongroom_domain::{
     Address, BlockHash, Network, Timestamp, Token, Tokens, Txid, deposit::BlockRef,
 };
@@ -44,7 +44,7 @@ impl TronNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
-        let landmark = Landmark {
+        let landmark = ChainIdCheck {
             method: block::BY_NUMBER,
             params: json!({ "num": 0 }),
             read: |block| {
@@ -53,13 +53,13 @@ impl TronNode {
             },
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, Dialect::Post, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Post, vec![landmark])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
     /// Calls a method that is safe to repeat. Errors have their own form here, with HTTP 200.
     async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
-        let answer: Value = self.rpc.ask(method, params).await?;
+        let answer: Value = self.rpc.request(method, params).await?;
         if let Some(error) = answer.get("Error") {
             return Err(self.rpc.unavailable(format!("it can't answer {method}: {error}")));
         }
@@ -69,11 +69,11 @@ impl TronNode {
 }
 
 impl ChainNode for TronNode {
-    fn tip(&self) -> Answer<'_, BlockRef> {
+    fn tip(&self) -> NodeFuture<'_, BlockRef> {
         Box::pin(async move { Ok(self.last_block().await?.at()) })
     }
 
-    fn block_hash(&self, height: u64) -> Answer<'_, Option<BlockHash>> {
+    fn block_hash(&self, height: u64) -> NodeFuture<'_, Option<BlockHash>> {
         Box::pin(async move { Ok(self.block_ref(height).await?.map(|block| block.hash)) })
     }
 
@@ -82,18 +82,18 @@ impl ChainNode for TronNode {
         height: u64,
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
-    ) -> Answer<'a, Option<Block>> {
+    ) -> NodeFuture<'a, Option<ScannedBlock>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn final_time(&self) -> Answer<'_, Option<Timestamp>> {
+    fn final_time(&self) -> NodeFuture<'_, Option<Timestamp>> {
         Box::pin(async move {
             let time_ms = self.last_block().await?.time_ms();
             Ok(Some(Timestamp::from_micros(time_ms.saturating_mul(1_000))))
         })
     }
 
-    fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
+    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let last = self.last_block().await?;
             let parameters: Parameters = self.ask("wallet/getchainparameters", json!({})).await?;
@@ -102,16 +102,16 @@ impl ChainNode for TronNode {
             let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
             let missing = || self.rpc.unavailable("it doesn't know the price of energy");
             let energy_price = price.ok_or_else(missing)?;
-            let quote = Quote { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
-            Ok(chains::Quote::new(&quote))
+            let quote = TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
+            Ok(chains::TxParams::new(&quote))
         })
     }
 
-    fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
+    fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {
         Box::pin(self.is_contract(account))
     }
 
-    fn why_unsupported<'a>(&'a self, token: &'a Token) -> Answer<'a, Option<&'static str>> {
+    fn why_unsupported<'a>(&'a self, token: &'a Token) -> NodeFuture<'a, Option<&'static str>> {
         Box::pin(self.has_shares(token.id.contract()))
     }
 
@@ -120,23 +120,23 @@ impl ChainNode for TronNode {
         from: &'a Address,
         payment: &'a Payment,
         tokens: &'a Tokens,
-    ) -> Answer<'a, Estimate> {
+    ) -> NodeFuture<'a, Estimate> {
         Box::pin(self.try_payment(from, payment, tokens))
     }
 
-    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
+    fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> NodeFuture<'a, BroadcastOutcome> {
         Box::pin(self.send(signed))
     }
 
-    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> Answer<'a, TransactionStatus> {
+    fn status<'a>(&'a self, id: &'a Txid, _since: u64) -> NodeFuture<'a, TransactionStatus> {
         Box::pin(self.transaction_status(id))
     }
 
-    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(self.balances(scope))
     }
 
-    fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
+    fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
         self.progress.answer()
     }
 }

@@ -5,7 +5,7 @@
 //! block, both would pay. So a transaction counts as expired only if a final block is later than its expiry.
 
 use super::TronNode;
-use crate::{NodeError, RejectionReason, Submission, verdict::Verdict};
+use crate::{NodeError, RejectionReason, BroadcastOutcome, verdict::Verdict};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{SignedTx, tron::expires_ms};
@@ -46,10 +46,10 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
 }
 
 impl TronNode {
-    pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
+    pub(super) async fn send(&self, signed: &SignedTx) -> Result<BroadcastOutcome, NodeError> {
         let request = json!({ "transaction": signed.raw });
         let Response { result, code, message, txid } =
-            self.rpc.ask_once(METHOD, request, None).await?;
+            self.rpc.request_once(METHOD, request, None).await?;
         if result {
             return self.rpc.accepted(METHOD, &txid.into(), signed);
         }

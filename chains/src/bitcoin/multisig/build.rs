@@ -1,17 +1,17 @@
-//! Builds the unsigned transaction of an [`Intent`] and a [`Plan`] for a multisig wallet.
+//! Builds the unsigned transaction of an [`Intent`] and a [`CoinSelection`] for a multisig wallet.
 //!
 //! Replacements and cancellations have the same UTXOs, with the proofs of their amounts.
 
 use super::{
     super::{
-        Bid, BidError, BuildError, Chain, Ownership, Plan, SatPerKvb, WeightUnits,
+        FeeBump, FeeBumpError, BuildError, Chain, Ownership, CoinSelection, SatPerKvb, WeightUnits,
         build::{output, payment_outputs, transaction},
         fee::{rate, weight_with},
         message::to_sign,
         outpoint,
         replace::{Replaced, remainder, sats},
     },
-    Descriptor, PartlySigned, Places, UnsignedTx,
+    Descriptor, PartlySigned, CosignerSet, UnsignedTx,
     unsigned::{MAX_LOGGED_BYTES, Spent},
 };
 use crate::{Sender, TransactionError, family::bad};
@@ -28,7 +28,7 @@ pub fn build(
     chain: &'static Chain,
     descriptor: &Descriptor,
     intent: &Intent,
-    plan: &Plan,
+    plan: &CoinSelection,
     change: AddressPath,
     previous: impl Fn(&OutPoint) -> Option<Bytes>,
 ) -> Result<UnsignedTx, BuildError> {
@@ -75,7 +75,7 @@ pub(super) fn build_with(
 impl UnsignedTx {
     /// The transaction that cosigners sign for a text (BIP 322). No chain accepts it.
     pub fn of_message(sender: Sender<'_>, text: &str) -> Result<Self, TransactionError> {
-        let descriptor = Places::of_key(sender.key).map_err(bad)?.descriptor;
+        let descriptor = CosignerSet::of_key(sender.key).map_err(bad)?.descriptor;
         Self::of_text(Chain::of(sender.network)?, descriptor, sender.from, text).map_err(bad)
     }
 
@@ -166,8 +166,8 @@ pub fn replace(
     owns: Ownership<'_>,
     change: AddressPath,
     includes_fee: bool,
-    bid: Bid,
-) -> Result<UnsignedTx, BidError> {
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     earlier.check_paths(owns)?;
     let change_index = earlier.returns.iter().position(|own| {
         own.as_ref().is_some_and(|(path, _)| *path == change && path.branch == Branch::Change)
@@ -185,11 +185,11 @@ pub fn replace(
 }
 
 /// Returns everything that `earlier` spends to `change`. Only one of the two can confirm.
-pub fn cancel(earlier: &UnsignedTx, change: AddressPath, bid: Bid) -> Result<UnsignedTx, BidError> {
+pub fn cancel(earlier: &UnsignedTx, change: AddressPath, bid: FeeBump) -> Result<UnsignedTx, FeeBumpError> {
     let script = earlier.descriptor.scripts_at(change)?.output;
     let chain = earlier.chain;
     let coins = earlier.coins();
     let weight = weight_with(earlier.descriptor.input_weight(), coins.len(), &[script.len()]);
-    let fee = bid.fee(chain, weight.ok_or(BidError::OutOfRange)?)?;
+    let fee = bid.fee(chain, weight.ok_or(FeeBumpError::OutOfRange)?)?;
     Ok(earlier.with_outputs(vec![remainder(chain, &coins, script, fee)?], change)?)
 }

@@ -2,7 +2,7 @@
 
 use super::{
     super::{DecodeError, Ownership, message::encode_witness},
-    ReadError, Shape, UnsignedTx,
+    ReadError, ScriptType, UnsignedTx,
     reading::deserialize,
     unsigned::Spent,
 };
@@ -21,7 +21,7 @@ use strongroom_domain::{AddressPath, Bytes};
 
 /// What one cosigner signs for one input.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Payload {
+pub struct InputPayload {
     /// For ECDSA with low *s* on P2WSH (BIP 143, sighash all), for BIP 340 on P2TR (BIP 342,
     /// default sighash).
     pub digest: [u8; 32],
@@ -33,7 +33,7 @@ pub struct Payload {
 
 /// One cosigner's signatures.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Partial {
+pub struct PartialSignatures {
     /// The cosigner's place among the descriptor's keys, from 0.
     pub place: usize,
     /// One for each input: `r ‖ s` with low *s*, or BIP 340.
@@ -66,11 +66,11 @@ pub enum CombineError {
 impl UnsignedTx {
     /// What the cosigner at `place` signs, in the order of the inputs. Empty if the place doesn't
     /// exist.
-    pub fn payloads(&self, place: usize) -> Vec<Payload> {
+    pub fn payloads(&self, place: usize) -> Vec<InputPayload> {
         let digests = self.digests();
         let each = self.spent.iter().zip(digests).filter_map(|(spent, digest)| {
             let key = spent.scripts.keys.get(place)?.serialize();
-            Some(Payload { digest, key, path: spent.path })
+            Some(InputPayload { digest, key, path: spent.path })
         });
         each.collect()
     }
@@ -101,7 +101,7 @@ impl UnsignedTx {
     }
 
     /// Checks that a cosigner's signatures are valid, one for each input.
-    pub fn check_partial(&self, partial: &Partial) -> Result<(), CombineError> {
+    pub fn check_partial(&self, partial: &PartialSignatures) -> Result<(), CombineError> {
         let place = partial.place;
         let inputs = self.spent.len();
         let digests = self.digests();
@@ -114,7 +114,7 @@ impl UnsignedTx {
 
     /// Reads the signatures in a PSBT that a cosigner returned, of every cosigner who signed all
     /// inputs. Uses nothing else of the PSBT, except to check that it has this transaction.
-    pub fn partials(&self, psbt: &[u8]) -> Result<Vec<Partial>, CombineError> {
+    pub fn partials(&self, psbt: &[u8]) -> Result<Vec<PartialSignatures>, CombineError> {
         let psbt = deserialize(psbt)?;
         // Comes first, because verifying signatures of another transaction would be expensive.
         if psbt.unsigned_tx != self.transaction {
@@ -123,14 +123,14 @@ impl UnsignedTx {
         let mut partials = Vec::new();
         for (place, by_input) in self.signatures(&psbt)? {
             if by_input.len() == self.spent.len() {
-                partials.push(Partial { place, signatures: by_input.into_values().collect() });
+                partials.push(PartialSignatures { place, signatures: by_input.into_values().collect() });
             }
         }
         if partials.is_empty() { Err(CombineError::NoSignatures) } else { Ok(partials) }
     }
 
     /// The PSBT with these signatures, for the next cosigner.
-    pub fn psbt_with(&self, partials: &[Partial]) -> Result<Bytes, CombineError> {
+    pub fn psbt_with(&self, partials: &[PartialSignatures]) -> Result<Bytes, CombineError> {
         let mut psbt = self.psbt();
         for partial in partials {
             self.check_partial(partial)?;
@@ -140,21 +140,21 @@ impl UnsignedTx {
     }
 
     /// The signed transaction, with the signatures of the first *m* of these cosigners.
-    pub fn combine(&self, partials: &[Partial]) -> Result<SignedTx, CombineError> {
+    pub fn combine(&self, partials: &[PartialSignatures]) -> Result<SignedTx, CombineError> {
         Ok(SignedTx::from(&self.signed(partials)?))
     }
 
     /// The signature of the text of [`Self::of_message`], from those of the first *m* of these
     /// cosigners.
-    pub fn combine_message(&self, partials: &[Partial]) -> Result<String, CombineError> {
+    pub fn combine_message(&self, partials: &[PartialSignatures]) -> Result<String, CombineError> {
         // There is one input.
         let inputs = self.signed(partials)?.input;
         Ok(inputs.iter().map(|input| encode_witness(&input.witness)).collect())
     }
 
-    fn signed(&self, partials: &[Partial]) -> Result<Transaction, CombineError> {
+    fn signed(&self, partials: &[PartialSignatures]) -> Result<Transaction, CombineError> {
         let needed = self.descriptor.threshold();
-        let mut by_place: BTreeMap<usize, &Partial> = BTreeMap::new();
+        let mut by_place: BTreeMap<usize, &PartialSignatures> = BTreeMap::new();
         for partial in partials {
             self.check_partial(partial)?;
             by_place.insert(partial.place, partial);
@@ -211,7 +211,7 @@ impl UnsignedTx {
         let spent = self.spent.get(index)?;
         let count = spent.scripts.keys.len();
         match self.descriptor.shape() {
-            Shape::P2wsh => {
+            ScriptType::P2wsh => {
                 // Without the empty element at the start, and the script at the end.
                 let items = witness.len().checked_sub(2)?;
                 let signatures = witness.iter().skip(1).take(items).map(|item| {
@@ -224,7 +224,7 @@ impl UnsignedTx {
                 });
                 signatures.collect()
             }
-            Shape::P2tr => {
+            ScriptType::P2tr => {
                 // The signatures are in the reverse order of the keys.
                 let items = witness.iter().take(count).enumerate();
                 let signed = items.filter(|(_, item)| !item.is_empty());
@@ -267,7 +267,7 @@ impl UnsignedTx {
         witness
     }
 
-    fn add_to_psbt(&self, psbt: &mut Psbt, partial: &Partial) {
+    fn add_to_psbt(&self, psbt: &mut Psbt, partial: &PartialSignatures) {
         let each = psbt.inputs.iter_mut().zip(&self.spent).zip(&partial.signatures);
         for ((fields, spent), signature) in each {
             let Some(key) = spent.scripts.keys.get(partial.place) else { continue };

@@ -6,7 +6,7 @@ use super::{
     KeyExpression, KeyExpressionError,
     script::{NUMS, Scripts, scripts},
 };
-use crate::{TokenPublic, frost};
+use crate::{DevicePublicKey, frost};
 use bitcoin::{NetworkKind, bip32::KeySource, secp256k1::PublicKey};
 use miniscript::{DescriptorPublicKey, descriptor::checksum::desc_checksum};
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, str::FromStr};
@@ -26,7 +26,7 @@ const CONTROL_BLOCK: u64 = 1 + 33;
 
 /// The kind of output that a multisig wallet has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Shape {
+pub enum ScriptType {
     /// `wsh(sortedmulti(m,…))`: ECDSA signatures and a witness script.
     P2wsh,
     /// `tr(NUMS,multi_a(m,…))`: BIP 340 signatures and a tapscript. `NUMS` ("nothing up my sleeve") is the point that
@@ -34,11 +34,11 @@ pub enum Shape {
     P2tr,
 }
 
-impl Shape {
+impl ScriptType {
     /// Verifies a cosigner's signature of a digest: ECDSA with a low *s* (BIP 146), or BIP 340.
     pub(crate) fn verifies(self, key: &PublicKey, digest: &[u8; 32], signature: &[u8; 64]) -> bool {
         match self {
-            Self::P2wsh => TokenPublic::Secp256k1(key.serialize()).verifies(digest, signature),
+            Self::P2wsh => DevicePublicKey::Secp256k1(key.serialize()).verifies(digest, signature),
             Self::P2tr => frost::verify(&key.x_only_public_key().0, digest, signature).is_ok(),
         }
     }
@@ -48,7 +48,7 @@ impl Shape {
 /// the loss of one key loses no funds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Descriptor {
-    shape: Shape,
+    shape: ScriptType,
     threshold: u8,
     /// Sorted as text.
     keys: Vec<KeyExpression>,
@@ -91,7 +91,7 @@ pub enum DescriptorError {
 impl Descriptor {
     /// Makes the descriptor of a wallet. The keys may come in any order.
     pub fn new(
-        shape: Shape,
+        shape: ScriptType,
         threshold: usize,
         mut keys: Vec<KeyExpression>,
     ) -> Result<Self, DescriptorError> {
@@ -130,7 +130,7 @@ impl Descriptor {
         }
     }
 
-    pub const fn shape(&self) -> Shape {
+    pub const fn shape(&self) -> ScriptType {
         self.shape
     }
 
@@ -169,9 +169,9 @@ impl Descriptor {
         let keys = 34 * cosigners;
         let (script, other_items) = match self.shape {
             // The script also has m, n and the opcode. CHECKMULTISIG takes an extra, empty item.
-            Shape::P2wsh => (keys + 3, threshold * ECDSA_SIGNATURE + 1),
+            ScriptType::P2wsh => (keys + 3, threshold * ECDSA_SIGNATURE + 1),
             // The script also has m and the comparison. Each missing signature is an empty item.
-            Shape::P2tr => {
+            ScriptType::P2tr => {
                 (keys + 2, threshold * SCHNORR_SIGNATURE + (cosigners - threshold) + CONTROL_BLOCK)
             }
         };
@@ -207,8 +207,8 @@ impl Descriptor {
         };
         let keys: String = self.keys.iter().map(key).collect();
         match self.shape {
-            Shape::P2wsh => format!("wsh(sortedmulti({}{keys}))", self.threshold),
-            Shape::P2tr => format!("tr({NUMS},multi_a({}{keys}))", self.threshold),
+            ScriptType::P2wsh => format!("wsh(sortedmulti({}{keys}))", self.threshold),
+            ScriptType::P2tr => format!("tr({NUMS},multi_a({}{keys}))", self.threshold),
         }
     }
 }
@@ -239,14 +239,14 @@ impl FromStr for Descriptor {
     fn from_str(text: &str) -> Result<Self, DescriptorError> {
         let refuse = |reason: &str| DescriptorError::Shape { reason: reason.to_owned() };
         let (shape, inner) = if let Some(inner) = text.strip_prefix("wsh(sortedmulti(") {
-            (Shape::P2wsh, inner)
+            (ScriptType::P2wsh, inner)
         } else if let Some(inner) = text.strip_prefix("tr(") {
             let inner = inner.strip_prefix(NUMS);
             let inner = inner.ok_or_else(|| {
                 refuse("its internal key is not BIP 341's NUMS point H, so somebody may be able to spend by key path")
             })?;
             let inner = inner.strip_prefix(",multi_a(");
-            (Shape::P2tr, inner.ok_or_else(|| refuse("its script is not multi_a"))?)
+            (ScriptType::P2tr, inner.ok_or_else(|| refuse("its script is not multi_a"))?)
         } else {
             return Err(refuse("it is another kind of descriptor"));
         };
@@ -261,7 +261,7 @@ impl FromStr for Descriptor {
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let descriptor = Self::new(shape, threshold.into(), keys.clone())?;
         // The script of sortedmulti is the same for every order, and other wallets write their own.
-        if shape == Shape::P2tr && keys != descriptor.keys {
+        if shape == ScriptType::P2tr && keys != descriptor.keys {
             return Err(DescriptorError::Order);
         }
         // An independent parser must also accept the descriptor.

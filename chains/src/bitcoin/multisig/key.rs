@@ -3,7 +3,7 @@
 
 use super::{
     super::{Chain, SECP},
-    Shape,
+    ScriptType,
 };
 use bitcoin::{
     NetworkKind, base58,
@@ -55,7 +55,7 @@ struct Format {
     version: [u8; 4],
     purpose: &'static str,
     /// The multisig wallets that can use the key.
-    shapes: &'static [Shape],
+    shapes: &'static [ScriptType],
     /// The coin types (SLIP-44) of the networks that can use the key. Any if empty.
     coin_types: &'static [u32],
 }
@@ -65,15 +65,15 @@ impl Format {
         prefix: &'static str,
         version: u32,
         purpose: &'static str,
-        shapes: &'static [Shape],
+        shapes: &'static [ScriptType],
         coin_types: &'static [u32],
     ) -> Self {
         Self { prefix, version: version.to_be_bytes(), purpose, shapes, coin_types }
     }
 }
 
-const MULTISIG: &[Shape] = &[Shape::P2wsh, Shape::P2tr];
-const P2WSH: &[Shape] = &[Shape::P2wsh];
+const MULTISIG: &[ScriptType] = &[ScriptType::P2wsh, ScriptType::P2tr];
+const P2WSH: &[ScriptType] = &[ScriptType::P2wsh];
 
 /// BIP 32, "Serialization format", and SLIP-132, "Registered HD version bytes". Test networks also take
 /// the main networks' formats, because our own programs print `xpub` everywhere.
@@ -98,7 +98,7 @@ impl KeyExpression {
     /// write extended keys in the formats of SLIP-132, which say what the key is for.
     pub fn import(
         text: &str,
-        shape: Shape,
+        shape: ScriptType,
         networks: &[&Chain],
     ) -> Result<Self, KeyExpressionError> {
         let text = text.trim();
@@ -113,8 +113,8 @@ impl KeyExpression {
         if !fits_network || !format.shapes.contains(&shape) {
             let Format { prefix, purpose, .. } = *format;
             let expected = match shape {
-                Shape::P2wsh => "`Zpub` or `xpub`, which devices show for multisig with P2WSH",
-                Shape::P2tr => "`xpub`",
+                ScriptType::P2wsh => "`Zpub` or `xpub`, which devices show for multisig with P2WSH",
+                ScriptType::P2tr => "`xpub`",
             };
             return Err(KeyExpressionError::Purpose { prefix, purpose, expected });
         }

@@ -20,11 +20,11 @@ mod tests;
 mod unsigned;
 
 pub use build::{build, cancel, replace};
-pub use combine::{CombineError, Partial, Payload};
-pub use descriptor::{Descriptor, DescriptorError, Shape};
+pub use combine::{CombineError, PartialSignatures, InputPayload};
+pub use descriptor::{Descriptor, DescriptorError, ScriptType};
 pub use key::{KeyExpression, KeyExpressionError};
 pub(super) use places::of_wallet;
-pub use places::{Places, PlacesError, expression, shape_of};
+pub use places::{CosignerSet, CosignerSetError, expression, shape_of};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};
 pub(super) use unsigned::MAX_LOGGED_BYTES;

@@ -2,7 +2,7 @@
 //! descriptor sorts its keys as text, so a key's place in it can be another than in the request.
 
 use super::{
-    super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, Shape, UnsignedTx,
+    super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, ScriptType, UnsignedTx,
 };
 use crate::{TransactionError, family::bad};
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use strongroom_domain::{
 
 /// The descriptor of a multisig key, and the holders of its keys by place. Places count from 0.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Places {
+pub struct CosignerSet {
     pub descriptor: Descriptor,
     pub signers: BTreeMap<SignerId, usize>,
     /// Cosigners without a signer process.
@@ -22,7 +22,7 @@ pub struct Places {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum PlacesError {
+pub enum CosignerSetError {
     #[error("a {} key has no cosigners", protocol.name())]
     Protocol { protocol: Protocol },
     #[error("signer {signer} published no valid key expression: {reason}")]
@@ -38,10 +38,10 @@ pub enum PlacesError {
 }
 
 /// The kind of output of a multisig key.
-pub const fn shape_of(protocol: Protocol) -> Option<Shape> {
+pub const fn shape_of(protocol: Protocol) -> Option<ScriptType> {
     match protocol {
-        Protocol::MultisigP2wsh => Some(Shape::P2wsh),
-        Protocol::MultisigP2tr => Some(Shape::P2tr),
+        Protocol::MultisigP2wsh => Some(ScriptType::P2wsh),
+        Protocol::MultisigP2tr => Some(ScriptType::P2tr),
         Protocol::FrostSecp256k1Tr
         | Protocol::FrostEd25519
         | Protocol::Dkls23Secp256k1
@@ -53,21 +53,21 @@ pub const fn shape_of(protocol: Protocol) -> Option<Shape> {
     }
 }
 
-impl Places {
+impl CosignerSet {
     /// Builds the descriptor at the end of a ceremony, from the keys that its participants published, and those
     /// of the requested cosigners.
     pub fn of(
         plan: &CeremonyPlan,
         published: &BTreeMap<SignerId, Bytes>,
         cosigners: &[Cosigner],
-    ) -> Result<Self, PlacesError> {
+    ) -> Result<Self, CosignerSetError> {
         let protocol = plan.protocol;
-        let shape = shape_of(protocol).ok_or(PlacesError::Protocol { protocol })?;
+        let shape = shape_of(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
         let mut signer_keys = Vec::new();
         for signer in &plan.participants {
             let key = published_key(published.get(signer));
             signer_keys
-                .push(key.map_err(|reason| PlacesError::Signer { signer: *signer, reason })?);
+                .push(key.map_err(|reason| CosignerSetError::Signer { signer: *signer, reason })?);
         }
         let cosigner_keys = cosigners.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let keys = [signer_keys.as_slice(), &cosigner_keys].concat();
@@ -81,12 +81,12 @@ impl Places {
     }
 
     /// Builds the descriptor of an existing key again, and compares it with the one in the log.
-    pub fn of_key(active: &ActiveKey) -> Result<Self, PlacesError> {
+    pub fn of_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
         let places = Self::of(&active.plan, &active.expressions, &active.cosigners)?;
         if places.descriptor.to_string().as_bytes() == active.public_package.as_slice() {
             Ok(places)
         } else {
-            Err(PlacesError::WrongDescriptor)
+            Err(CosignerSetError::WrongDescriptor)
         }
     }
 
@@ -109,14 +109,14 @@ fn published_key(bytes: Option<&Bytes>) -> Result<KeyExpression, String> {
 }
 
 /// Parses a cosigner's key. Refuses another spelling than the canonical one.
-pub fn expression(cosigner: &Cosigner) -> Result<KeyExpression, PlacesError> {
+pub fn expression(cosigner: &Cosigner) -> Result<KeyExpression, CosignerSetError> {
     let name = || cosigner.name.clone();
-    let refuse = |reason| PlacesError::Cosigner { name: name(), reason };
+    let refuse = |reason| CosignerSetError::Cosigner { name: name(), reason };
     let right: KeyExpression = cosigner.key.parse().map_err(refuse)?;
     if right.to_string() == cosigner.key {
         Ok(right)
     } else {
-        Err(PlacesError::NotCanonical { name: name(), right: Box::new(right) })
+        Err(CosignerSetError::NotCanonical { name: name(), right: Box::new(right) })
     }
 }
 
@@ -128,7 +128,7 @@ pub(in super::super) fn of_wallet(
     unsigned: &Bytes,
 ) -> Result<UnsignedTx, TransactionError> {
     let unsigned = UnsignedTx::parse(chain, unsigned.as_slice()).map_err(bad)?;
-    if *unsigned.descriptor() != Places::of_key(key).map_err(bad)?.descriptor {
+    if *unsigned.descriptor() != CosignerSet::of_key(key).map_err(bad)?.descriptor {
         return Err(bad("the transaction has another descriptor than the wallet"));
     }
     Ok(unsigned)

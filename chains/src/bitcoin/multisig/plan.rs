@@ -4,12 +4,12 @@
 
 use super::{
     super::{
-        BuildError, CHANGE, Chain, Plan, Quote,
+        BuildError, CHANGE, Chain, CoinSelection, BitcoinTxParams,
         plan::{select_utxos, spends},
     },
-    Descriptor, Places, UnsignedTx, build,
+    Descriptor, CosignerSet, UnsignedTx, build,
 };
-use crate::{Payer, PlanError, Planned};
+use crate::{Payer, PlanError, PlannedTx};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, Spends,
@@ -21,7 +21,7 @@ use strongroom_domain::{
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Selected {
     descriptor: Descriptor,
-    plan: Plan,
+    plan: CoinSelection,
 }
 
 impl Selected {
@@ -29,10 +29,10 @@ impl Selected {
     pub fn new(
         payer: &Payer,
         request: &TransferRequest,
-        quote: &crate::Quote,
+        quote: &crate::TxParams,
     ) -> Result<Self, PlanError> {
-        let fees: Quote = quote.read()?;
-        let descriptor = Places::of_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
+        let fees: BitcoinTxParams = quote.read()?;
+        let descriptor = CosignerSet::of_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
         let plan = select_utxos(payer, request, descriptor.input_weight(), fees)?;
         Ok(Self { descriptor, plan })
     }
@@ -48,7 +48,7 @@ impl Selected {
         self,
         request: &TransferRequest,
         previous: &BTreeMap<OutPoint, Bytes>,
-    ) -> Result<(Planned, Spends), PlanError> {
+    ) -> Result<(PlannedTx, Spends), PlanError> {
         let chain = Chain::of(request.intent.network())?;
         let previous = |outpoint: &OutPoint| previous.get(outpoint).cloned();
         let built = build(chain, &self.descriptor, &request.intent, &self.plan, CHANGE, previous);
@@ -59,7 +59,7 @@ impl Selected {
             }
             PlanError::impossible(error)
         })?;
-        let planned = Planned { unsigned: unsigned.to_bytes(), fee: self.plan.fee };
+        let planned = PlannedTx { unsigned: unsigned.to_bytes(), fee: self.plan.fee };
         Ok((planned, spends(self.plan)))
     }
 }

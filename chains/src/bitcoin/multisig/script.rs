@@ -1,6 +1,6 @@
 //! The scripts of a multisig address.
 
-use super::{super::SECP, Shape};
+use super::{super::SECP, ScriptType};
 use bitcoin::{
     ScriptBuf, TapLeafHash, XOnlyPublicKey,
     opcodes::all as op,
@@ -35,9 +35,9 @@ pub(super) struct Leaf {
 
 /// The scripts of an address that *m* of these keys control. The keys are in the descriptor's
 /// order. Never `None` for the numbers of a [`super::Descriptor`].
-pub(super) fn scripts(shape: Shape, threshold: u8, keys: Vec<PublicKey>) -> Option<Scripts> {
+pub(super) fn scripts(shape: ScriptType, threshold: u8, keys: Vec<PublicKey>) -> Option<Scripts> {
     match shape {
-        Shape::P2wsh => {
+        ScriptType::P2wsh => {
             let mut sorted: Vec<[u8; 33]> = keys.iter().map(PublicKey::serialize).collect();
             sorted.sort_unstable();
             let mut script = Builder::new().push_int(threshold.into());
@@ -48,7 +48,7 @@ pub(super) fn scripts(shape: Shape, threshold: u8, keys: Vec<PublicKey>) -> Opti
             let script = script.push_int(count).push_opcode(op::OP_CHECKMULTISIG).into_script();
             Some(Scripts { output: script.to_p2wsh(), script, leaf: None, keys })
         }
-        Shape::P2tr => {
+        ScriptType::P2tr => {
             let mut script = Builder::new();
             for (place, key) in keys.iter().enumerate() {
                 let check = if place == 0 { op::OP_CHECKSIG } else { op::OP_CHECKSIGADD };

@@ -3,7 +3,7 @@
 
 use super::{
     super::{Chain, DecodeError, Destination, Ownership, decode, outpoint, psbt::check_form},
-    Descriptor, PartlySigned, ReadError, Shape,
+    Descriptor, PartlySigned, ReadError, ScriptType,
     script::Scripts,
 };
 use bitcoin::{
@@ -166,8 +166,8 @@ impl UnsignedTx {
 
     /// Whether signatures commit only to their own input's amount (segwit version 0), so that
     /// signers need the previous transactions.
-    pub(super) fn needs_previous(shape: Shape) -> bool {
-        shape == Shape::P2wsh
+    pub(super) fn needs_previous(shape: ScriptType) -> bool {
+        shape == ScriptType::P2wsh
     }
 }
 

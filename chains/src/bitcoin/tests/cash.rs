@@ -137,7 +137,7 @@ struct Vectors {
 
 #[derive(Deserialize)]
 struct PaymentVector {
-    /// `key` or `script`, as in `Lock`.
+    /// `key` or `script`, as in `SpendCondition`.
     lock: String,
     coins: Vec<CoinVector>,
     to: String,
@@ -171,12 +171,12 @@ impl PaymentVector {
             Utxo::new(outpoint, sats(coin.amount), deposit(coin.vout))
         };
         let inputs = self.coins.iter().map(coin).collect();
-        let plan = Plan { inputs, change: Some(sats(self.change)), fee: sats(self.fee) };
+        let plan = CoinSelection { inputs, change: Some(sats(self.change)), fee: sats(self.fee) };
         let to = self.to.parse().unwrap();
         let intent = intent(chain.network, to, self.amount.into(), u128::MAX);
         let lock = |path| match self.lock.as_str() {
-            "key" => Lock::Key(public_key(path)),
-            "script" => Lock::Script(public_key(deposit(0)), path),
+            "key" => SpendCondition::Key(public_key(path)),
+            "script" => SpendCondition::Script(public_key(deposit(0)), path),
             other => panic!("{other}"),
         };
         build(chain, &intent, &plan, CHANGE, |path| Some(lock(path))).unwrap()
@@ -266,7 +266,7 @@ proptest! {
     ) {
         let wallet = TestWallet::on(NETWORK);
         let coins: Vec<Utxo> = (0..).zip(coins).map(|(n, units)| coin(n, units)).collect();
-        let wanted = Request { rate: SatPerKvb(rate), ..request(wallet.chain, to, amount, &coins) };
+        let wanted = SelectionRequest { rate: SatPerKvb(rate), ..request(wallet.chain, to, amount, &coins) };
         let Ok(plan) = select(&wanted) else { return Ok(()) };
         prop_assert!(plan.change.is_none_or(|change| change >= sats(546)));
         let unsigned = wallet.build(to, amount, &plan);

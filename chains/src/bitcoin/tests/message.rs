@@ -2,7 +2,7 @@
 
 use super::{deposit, public_key};
 use crate::{
-    Messages as _,
+    MessageScheme as _,
     bitcoin::{
         Bitcoin, Chain, DecodeError, Destination, UnsignedTx,
         address::internal_key,

@@ -8,8 +8,8 @@ mod selection;
 mod stuck;
 mod vectors;
 
-use super::{Chain, Destination, Lock, Plan, Request, SatPerKvb, UnsignedTx, build, select};
-use crate::{Decoded, Payment};
+use super::{Chain, Destination, SpendCondition, CoinSelection, SelectionRequest, SatPerKvb, UnsignedTx, build, select};
+use crate::{DecodedTx, Payment};
 use bitcoin::{
     TapNodeHash,
     key::{Keypair, Secp256k1, TapTweak},
@@ -60,7 +60,7 @@ impl TestWallet {
     }
 
     /// Decodes a transaction as signers do.
-    pub(crate) fn read(&self, unsigned: &UnsignedTx) -> Decoded {
+    pub(crate) fn read(&self, unsigned: &UnsignedTx) -> DecodedTx {
         unsigned.decode(&|address| self.owns(address)).unwrap()
     }
 
@@ -77,7 +77,7 @@ impl TestWallet {
         self.build(to, 60_000, &plan)
     }
 
-    pub(crate) fn build(&self, to: Destination, amount: u64, plan: &Plan) -> UnsignedTx {
+    pub(crate) fn build(&self, to: Destination, amount: u64, plan: &CoinSelection) -> UnsignedTx {
         let intent = self.intent(to, amount, u64::MAX);
         build(self.chain, &intent, plan, CHANGE, |path| Some(public_key(path))).unwrap()
     }
@@ -107,8 +107,8 @@ pub(crate) fn request<'a>(
     destination: Destination,
     amount: u64,
     coins: &'a [Utxo],
-) -> Request<'a> {
-    Request {
+) -> SelectionRequest<'a> {
+    SelectionRequest {
         input: if chain.cash { super::cash::KEY_INPUT } else { super::KEY_PATH_INPUT },
         most_inputs: usize::MAX,
         chain,
@@ -159,5 +159,5 @@ pub(crate) fn public_key(path: AddressPath) -> [u8; 33] {
 }
 
 fn address(chain: &Chain, path: AddressPath) -> Address {
-    Lock::Key(public_key(path)).destination(chain).unwrap().address(chain).unwrap()
+    SpendCondition::Key(public_key(path)).destination(chain).unwrap().address(chain).unwrap()
 }

@@ -12,7 +12,7 @@ fn wallet() -> TestWallet {
 }
 
 /// Reads a changed example as a signer would.
-fn read(change: impl FnOnce(&mut Psbt)) -> Result<Decoded, E> {
+fn read(change: impl FnOnce(&mut Psbt)) -> Result<DecodedTx, E> {
     let wallet = wallet();
     let mut psbt = wallet.example().psbt;
     change(&mut psbt);
@@ -205,13 +205,13 @@ fn a_wrong_network_or_an_unbalanced_plan_is_not_built() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let plan = select(&request(wallet.chain, to, 60_000, &[coin(1, 100_000)])).unwrap();
-    let make = |intent: &Intent, plan: &Plan| {
+    let make = |intent: &Intent, plan: &CoinSelection| {
         build(wallet.chain, intent, plan, CHANGE, |path| Some(public_key(path)))
     };
     let elsewhere = TestWallet::on(Network::BITCOIN).intent(to, 60_000, 0);
     assert!(matches!(make(&elsewhere, &plan), Err(BuildError::Network { .. })));
     assert_eq!(make(&wallet.intent(to, 60_001, 0), &plan), Err(BuildError::Unbalanced));
-    let nothing = Plan { inputs: vec![], change: None, fee: Amount::ZERO };
+    let nothing = CoinSelection { inputs: vec![], change: None, fee: Amount::ZERO };
     assert!(make(&wallet.intent(to, 60_000, 0), &nothing).is_err());
     let mut nowhere = plan.clone();
     nowhere.inputs[0].outpoint.txid = "no id".into();

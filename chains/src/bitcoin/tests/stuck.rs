@@ -2,17 +2,17 @@
 //! 125 and BIP 141.
 
 use super::*;
-use crate::bitcoin::{Bid, BidError, cancel, child, fee, replace};
+use crate::bitcoin::{FeeBump, FeeBumpError, cancel, child, fee, replace};
 
 fn wallet() -> TestWallet {
     TestWallet::on(Network::BITCOIN)
 }
 
-fn bid(rate: u64, cap: u64, replaced: u64) -> Bid {
-    Bid { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(sats(replaced)) }
+fn bid(rate: u64, cap: u64, replaced: u64) -> FeeBump {
+    FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(sats(replaced)) }
 }
 
-fn replaced(wallet: &TestWallet, earlier: &UnsignedTx, bid: Bid) -> Result<UnsignedTx, BidError> {
+fn replaced(wallet: &TestWallet, earlier: &UnsignedTx, bid: FeeBump) -> Result<UnsignedTx, FeeBumpError> {
     replace(earlier, &|a| wallet.owns(a), false, bid)
 }
 
@@ -58,7 +58,7 @@ fn a_replacement_never_exceeds_the_cap() {
     assert!(replaced(&wallet, &earlier, bid(50_000, 426, EXAMPLE_FEE)).is_ok());
     assert_eq!(
         replaced(&wallet, &earlier, bid(50_000, 425, EXAMPLE_FEE)),
-        Err(BidError::OverCap { least: sats(426), cap: sats(425) })
+        Err(FeeBumpError::OverCap { least: sats(426), cap: sats(425) })
     );
 }
 
@@ -75,12 +75,12 @@ fn dust_change_goes_to_the_fee_if_the_cap_allows_it() {
     assert_eq!(wallet.read(&later).payments[0].amount, sats(60_000));
     assert!(matches!(
         replaced(&wallet, &earlier, bid(5_000, 999, EXAMPLE_FEE)),
-        Err(BidError::OverCap { .. })
+        Err(FeeBumpError::OverCap { .. })
     ));
     // Without change, nothing can pay for a higher fee.
     assert!(matches!(
         replaced(&wallet, &later, bid(50_000, 90_000, 1_000)),
-        Err(BidError::NoChange { .. })
+        Err(FeeBumpError::NoChange { .. })
     ));
 }
 
@@ -108,12 +108,12 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
             let arrives = intent.amount_after_fee(decoded.cost).unwrap();
             assert_eq!(decoded.payments, [Payment { amount: arrives, ..super::wanted(&intent) }]);
         }
-        let change = |decoded: &Decoded| decoded.change.values().copied().collect::<Vec<_>>();
+        let change = |decoded: &DecodedTx| decoded.change.values().copied().collect::<Vec<_>>();
         assert_eq!(change(&before), change(&after));
         assert_eq!(before.takes, after.takes);
         // The fee never takes the whole payment.
         let whole_payment = replace(&earlier, &owns, true, bid(1_000_000_000, 10_000_000, fee));
-        assert!(matches!(whole_payment, Err(BidError::NoChange { .. })));
+        assert!(matches!(whole_payment, Err(FeeBumpError::NoChange { .. })));
     }
 }
 
@@ -131,7 +131,7 @@ fn a_cancellation_returns_all_utxos_to_the_wallet() {
     assert!(exclude(&cancellation, &payment));
     cancellation.assemble(&wallet.sign(&cancellation)).unwrap();
     let short = cancel(wallet.chain, &coins[..1], CHANGE, key, bid(1_000, 200_000, 99_800));
-    assert!(matches!(short, Err(BidError::NoChange { .. })));
+    assert!(matches!(short, Err(FeeBumpError::NoChange { .. })));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     let owns = |a: &Address| wallet.owns(a);
     let parent = wallet.example();
     let key = |path| Some(public_key(path));
-    let offer = Bid { rate: SatPerKvb(10_000), cap: sats(5_000), replaced: None };
+    let offer = FeeBump { rate: SatPerKvb(10_000), cap: sats(5_000), replaced: None };
     let child_transaction = child(&parent, &owns, CHANGE, key, offer).unwrap();
     // 142 and 111 virtual bytes with weights of 565 and 444: together 253 at 10 satoshi, less the
     // parent's fee.
@@ -149,17 +149,17 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     assert_eq!(decoded.takes, wallet.read(&parent).change);
     child_transaction.assemble(&wallet.sign(&child_transaction)).unwrap();
     // The cap applies to both transactions together.
-    let capped = child(&parent, &owns, CHANGE, key, Bid { cap: sats(1_000), ..offer }).unwrap();
+    let capped = child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(1_000), ..offer }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
     let least = EXAMPLE_FEE + 111;
-    assert!(child(&parent, &owns, CHANGE, key, Bid { cap: sats(least), ..offer }).is_ok());
+    assert!(child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(least), ..offer }).is_ok());
     assert_eq!(
-        child(&parent, &owns, CHANGE, key, Bid { cap: sats(least - 1), ..offer }),
-        Err(BidError::OverCap { least: sats(least), cap: sats(least - 1) })
+        child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(least - 1), ..offer }),
+        Err(FeeBumpError::OverCap { least: sats(least), cap: sats(least - 1) })
     );
     // Another child of the same parent excludes the first.
     let replacement =
-        child(&parent, &owns, CHANGE, key, Bid { replaced: Some(sats(2_246)), ..offer });
+        child(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..offer });
     let replacement = replacement.unwrap();
     assert!(
         exclude(&replacement, &child_transaction)
@@ -203,7 +203,7 @@ proptest::proptest! {
         let Ok(plan) = select(&request(wallet.chain, to, 60_000, &coins)) else { return Ok(()) };
         let earlier = wallet.build(to, 60_000, &plan);
         let fee = earlier.fee().unwrap();
-        let offer = Bid { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(fee) };
+        let offer = FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(fee) };
         if let Ok(later) = replaced(&wallet, &earlier, offer) {
             let (before, after) = (wallet.read(&earlier), wallet.read(&later));
             proptest::prop_assert_eq!(before.payments, after.payments);
@@ -211,7 +211,7 @@ proptest::proptest! {
             proptest::prop_assert_eq!(before.takes, after.takes);
         }
         let key = |path| Some(public_key(path));
-        let child_offer = Bid { replaced: None, ..offer };
+        let child_offer = FeeBump { replaced: None, ..offer };
         if let Ok(child_transaction) = child(&earlier, &owns, CHANGE, key, child_offer) {
             let decoded = wallet.read(&child_transaction);
             let total_cost = decoded.cost.checked_add(fee).unwrap();

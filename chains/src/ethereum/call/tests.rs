@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    Family as _, Planner as _,
+    ChainFamily as _, Planner as _,
     check::tests::ApprovedWithdrawal,
     ethereum::{Chain, Eip1559Fields, Ethereum, Gas, MovedToken, UnsignedTx, encode_call},
     key_address,

@@ -4,7 +4,7 @@
 
 use serde::Serialize;
 use strongroom_chains::{
-    Context, Estimate, Payer, Payment, PlanError, Planned, Quote, bitcoin, ethereum, key_address,
+    WalletContext, Estimate, Payer, Payment, PlanError, PlannedTx, TxParams, bitcoin, ethereum, key_address,
     planner,
 };
 use strongroom_commands::{Bus, CommandError};
@@ -21,12 +21,12 @@ const LTC: Network = Network::LITECOIN_REGTEST;
 const ETH: Network = Network::ETHEREUM_DEV;
 const GWEI: u128 = 1_000_000_000;
 
-fn rate(per_kvb: u64) -> bitcoin::Quote {
-    bitcoin::Quote { per_kvb, floor_per_kvb: 1_000 }
+fn rate(per_kvb: u64) -> bitcoin::BitcoinTxParams {
+    bitcoin::BitcoinTxParams { per_kvb, floor_per_kvb: 1_000 }
 }
 
-fn gas(next_base_fee: u128, priority_fee: u128) -> ethereum::Quote {
-    ethereum::Quote { next_base_fee, priority_fee, gas: ethereum::MIN_GAS, other_costs: 0 }
+fn gas(next_base_fee: u128, priority_fee: u128) -> ethereum::EthereumTxParams {
+    ethereum::EthereumTxParams { next_base_fee, priority_fee, gas: ethereum::MIN_GAS, other_costs: 0 }
 }
 
 /// The destination has no code.
@@ -51,18 +51,18 @@ fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
     (bus.read(|state| Payer::of(state, &request)).unwrap(), request)
 }
 
-type Plan = (Planned, Spends);
+type Plan = (PlannedTx, Spends);
 
 fn plan(bus: &Bus, intent: &Intent, fees: impl Serialize) -> Result<Plan, PlanError> {
     let (payer, request) = approved(bus, intent);
-    planner(intent.network()).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&fees))
+    planner(intent.network()).unwrap().plan(&payer, &request, &PLAIN, &TxParams::new(&fees))
 }
 
 /// Checks that the planned transaction pays exactly what the intent says, and returns its fee.
 fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> Amount {
     let (planned, _) = plan;
     let (mut holding, key) = bus.read(|state| {
-        let context = Context::of(state, wallet.id).unwrap();
+        let context = WalletContext::of(state, wallet.id).unwrap();
         (context.holding.clone(), context.key.clone())
     });
     let family = planner(wallet.network).unwrap();
@@ -76,7 +76,7 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
     let key = &key;
     let tokens = &tokens;
     let from = AddressPath::OWN;
-    let context = Context { holding, key, tokens, from, transfer: None, intent: Some(intent) };
+    let context = WalletContext { holding, key, tokens, from, transfer: None, intent: Some(intent) };
     let does = family.decode(&context, &planned.unsigned).unwrap();
     let amount = intent.amount_after_fee(planned.fee).unwrap();
     let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };
@@ -86,7 +86,7 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
 
 fn authorise(intent: &Intent, plan: Plan, key: KeyId, protocol: Protocol) -> Command {
     let signers = participants(protocol);
-    let (Planned { unsigned, fee }, spends) = plan;
+    let (PlannedTx { unsigned, fee }, spends) = plan;
     let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
     Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends }
 }
@@ -146,17 +146,17 @@ async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
     let bus = initialized_bus().await;
     let ltc = bus.funded_wallet(LTC, &[3_000_000]).await;
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
-    let fee = |wallet: &TestWallet, fee_cap: u128, quote: &Quote, tier: Tier| {
+    let fee = |wallet: &TestWallet, fee_cap: u128, quote: &TxParams, tier: Tier| {
         let (payer, request) = approved(&bus, &wallet.intent(1_500_000, fee_cap));
         let payer = Payer { tier, ..payer };
         let planned = planner(wallet.network).unwrap().plan(&payer, &request, &PLAIN, quote);
         planned.unwrap().0.fee.units()
     };
-    let market = Quote::new(&rate(10_000));
+    let market = TxParams::new(&rate(10_000));
     let hot = fee(&ltc, 100_000, &market, Tier::Hot);
     assert_eq!(fee(&ltc, 100_000, &market, Tier::Cold), 3 * hot);
     assert!(fee(&ltc, 2 * hot, &market, Tier::Cold) <= 2 * hot);
-    let market = Quote::new(&gas(GWEI, GWEI));
+    let market = TxParams::new(&gas(GWEI, GWEI));
     let cap = 21_000 * 40 * GWEI;
     assert_eq!(fee(&eth, cap, &market, Tier::Hot), 21_000 * 3 * GWEI);
     assert_eq!(fee(&eth, cap, &market, Tier::Cold), cap);
@@ -169,7 +169,7 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
     let intent = eth.intent(GWEI, 40_000 * 3 * GWEI);
     let (payer, request) = approved(&bus, &intent);
-    let quote = Quote::new(&gas(2 * GWEI, GWEI));
+    let quote = TxParams::new(&gas(2 * GWEI, GWEI));
     let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
     let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
     assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.fee_cap);
@@ -185,7 +185,7 @@ async fn a_plain_payment_gets_the_gas_that_its_network_takes() {
     let bus = initialized_bus().await;
     let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
     let intent = eth.intent(GWEI, 1_000_000 * GWEI);
-    let fees = ethereum::Quote { gas: 100_000, ..gas(GWEI, GWEI) };
+    let fees = ethereum::EthereumTxParams { gas: 100_000, ..gas(GWEI, GWEI) };
     let planned = plan(&bus, &intent, fees).unwrap();
     assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(125_000 * 3 * GWEI));
 }
@@ -261,7 +261,7 @@ async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let (payer, request) = approved(&bus, &intent);
     let with = |id: &str| {
         let payer = Payer { spend_next: [id.into()].into(), ..payer.clone() };
-        planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
+        planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &TxParams::new(&rate(10_000)))
     };
     for outpoint in payer.funds.coins().unwrap().free.keys() {
         let Spends::Utxos(spent) = with(outpoint.txid.as_str()).unwrap().1 else { panic!() };
@@ -277,7 +277,7 @@ async fn a_plan_waits_for_a_held_balance_but_not_for_missing_funds() {
     let wallet = poor.funded_wallet(ETH, &[50 * GWEI * GWEI]).await;
     let (payer, request) = approved(&poor, &wallet.intent(60 * GWEI * GWEI, GWEI * GWEI));
     let too_poor = Estimate::Fails { reason: "insufficient funds".to_owned() };
-    let quote = Quote::new(&gas(GWEI, GWEI));
+    let quote = TxParams::new(&gas(GWEI, GWEI));
     let error = planner(ETH).unwrap().plan(&payer, &request, &too_poor, &quote).unwrap_err();
     assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
     // Funds at clients' addresses are moved to the wallet's own later.

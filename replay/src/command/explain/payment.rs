@@ -1,7 +1,7 @@
 //! The sentences about a transfer: its request, its attempts, its end, and what accounts and wallets reserve and pay.
 
 use super::narrator::{Narrator, listed, needed, with_details};
-use strongroom_chains::{Context, family};
+use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
     AccountId, Amount, Intent, Stream, AssetAmounts, Txid,
     account::{AccountEvent, Cause},
@@ -232,7 +232,7 @@ impl PaymentNarrator<'_> {
     /// The transaction's id, if signatures don't change it. Cosigners without a network compare it
     /// with what their device shows.
     fn transaction_id(&self, attempt: &AttemptAuthorised) -> Option<String> {
-        let wallet = Context::of(self.narrator.state, self.intent.wallet).ok()?;
+        let wallet = WalletContext::of(self.narrator.state, self.intent.wallet).ok()?;
         let family = family(self.intent.network()).ok()?;
         let id = family.decode(&wallet, &attempt.unsigned).ok()?.id?;
         Some(format!("Signers see transaction {id}."))

@@ -3,7 +3,7 @@
 
 use super::{Observer, ObserverMemory, chain::Chain};
 use std::collections::BTreeMap;
-use strongroom_chains::{Decoded, TransferContext};
+use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
     Digest, Network, State, Timestamp, TransferId, Txid, fact_content,
     observation::ChainFact,
@@ -52,7 +52,7 @@ struct OpenTransfer {
     /// The signed transactions that may exclude all payments without making one, and what each is for.
     unpaying_transactions: Vec<(Txid, Option<ReturnPurpose>)>,
     /// All attempts, also those whose signatures the server may hide.
-    attempts: Vec<Decoded>,
+    attempts: Vec<DecodedTx>,
 }
 
 impl Observer {
@@ -221,7 +221,7 @@ async fn is_excluded(
 
 /// Whether a transaction uses something that every payment among the attempts needs. Signers have checked this only for
 /// the log that they see. A server could show the observer another one, with the cancellation of an older transfer.
-fn conflicts_with_all(transaction: &Decoded, attempts: &BTreeMap<u32, Decoded>) -> bool {
+fn conflicts_with_all(transaction: &DecodedTx, attempts: &BTreeMap<u32, DecodedTx>) -> bool {
     let mut payments = attempts.values().filter(|attempt| !attempt.payments.is_empty());
     payments.all(|payment| payment.takes.keys().any(|used| transaction.takes.contains_key(used)))
 }
@@ -241,7 +241,7 @@ const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded
 async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, StepError> {
     // The time is read first, so a transaction that is unknown afterwards is in no block up to that time.
     let final_time = chain.node.final_time().await?.unwrap_or(Timestamp::EPOCH);
-    for Decoded { id, expires, .. } in &transfer.attempts {
+    for DecodedTx { id, expires, .. } in &transfer.attempts {
         let Some(transaction) = id else { return Ok(false) };
         let has_ended = match chain.node.status(transaction, 0).await? {
             TransactionStatus::InBlock(block) => {

@@ -2,7 +2,7 @@
 //! package has the public data of a key in shares: the public key, and a point for each share.
 
 use strongroom_chains::{
-    TokenPublic,
+    DevicePublicKey,
     frost::GroupKey,
     threshold::frost::{Taproot, participants, read_package, verifying_share},
 };
@@ -26,7 +26,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         taken = true;
     }
     for protocol in Protocol::ALL {
-        taken |= TokenPublic::parse(protocol, &Bytes(bytes.to_vec())).is_ok();
+        taken |= DevicePublicKey::parse(protocol, &Bytes(bytes.to_vec())).is_ok();
     }
     taken
 }

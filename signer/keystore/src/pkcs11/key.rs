@@ -9,7 +9,7 @@ use cryptoki::{
     object::KeyType,
     types::Ulong,
 };
-use strongroom_chains::TokenPublic;
+use strongroom_chains::DevicePublicKey;
 use strongroom_domain::key::Protocol;
 use uuid::Uuid;
 
@@ -102,16 +102,16 @@ pub struct TokenKey {
     /// `CKA_ID`.
     pub id: Uuid,
     /// Signatures are verified with it.
-    pub public: TokenPublic,
+    pub public: DevicePublicKey,
 }
 
 impl TokenKey {
     pub const fn kind(&self) -> KeyKind {
         match self.public {
-            TokenPublic::Secp256k1(_) => KeyKind::Secp256k1,
-            TokenPublic::P256(_) => KeyKind::P256,
-            TokenPublic::Ed25519(_) => KeyKind::Ed25519,
-            TokenPublic::Rsa2048(_) => KeyKind::Rsa2048,
+            DevicePublicKey::Secp256k1(_) => KeyKind::Secp256k1,
+            DevicePublicKey::P256(_) => KeyKind::P256,
+            DevicePublicKey::Ed25519(_) => KeyKind::Ed25519,
+            DevicePublicKey::Rsa2048(_) => KeyKind::Rsa2048,
         }
     }
 }
@@ -126,21 +126,21 @@ pub struct WrappingKey {
 /// Returns a token's signature in its only valid form, or `None` if it is invalid. ECDSA signatures
 /// get a low s (BIP 146, EIP-2), because half of those from tokens have a high one.
 pub(super) fn normalize_signature(
-    public: &TokenPublic,
+    public: &DevicePublicKey,
     message: &[u8],
     raw: Vec<u8>,
 ) -> Option<Vec<u8>> {
     let signature = match public {
-        TokenPublic::Secp256k1(_) => {
+        DevicePublicKey::Secp256k1(_) => {
             let mut signature = bitcoin::secp256k1::ecdsa::Signature::from_compact(&raw).ok()?;
             signature.normalize_s();
             signature.serialize_compact().to_vec()
         }
-        TokenPublic::P256(_) => {
+        DevicePublicKey::P256(_) => {
             let signature = p256::ecdsa::Signature::from_slice(&raw).ok()?;
             signature.normalize_s().unwrap_or(signature).to_bytes().to_vec()
         }
-        TokenPublic::Ed25519(_) | TokenPublic::Rsa2048(_) => raw,
+        DevicePublicKey::Ed25519(_) | DevicePublicKey::Rsa2048(_) => raw,
     };
     public.verifies(message, &signature).then_some(signature)
 }

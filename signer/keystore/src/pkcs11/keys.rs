@@ -7,7 +7,7 @@ use cryptoki::{
     slot::Slot,
     types::Ulong,
 };
-use strongroom_chains::TokenPublic;
+use strongroom_chains::DevicePublicKey;
 use strongroom_domain::{Bytes, key::Protocol};
 use uuid::Uuid;
 
@@ -151,7 +151,7 @@ pub(super) fn attributes(
 /// Decodes `CKA_EC_POINT`: a DER OCTET STRING with the point, in SEC 1 form for ECDSA or RFC 8032
 /// form for Ed25519 (PKCS#11 2.40, section 2.3.3 of the mechanisms; 3.0, section 2.3.5). Both
 /// lengths fit in one byte.
-pub(super) fn decode_point(kind: KeyKind, der: &[u8]) -> Option<TokenPublic> {
+pub(super) fn decode_point(kind: KeyKind, der: &[u8]) -> Option<DevicePublicKey> {
     let (&[tag, length], point) = der.split_first_chunk::<2>()?;
     if tag != 0x04 || usize::from(length) != point.len() {
         return None;
@@ -159,20 +159,20 @@ pub(super) fn decode_point(kind: KeyKind, der: &[u8]) -> Option<TokenPublic> {
     match kind {
         KeyKind::Secp256k1 => {
             let key = bitcoin::secp256k1::PublicKey::from_slice(point).ok()?;
-            Some(TokenPublic::Secp256k1(key.serialize()))
+            Some(DevicePublicKey::Secp256k1(key.serialize()))
         }
         KeyKind::P256 => {
             let key = p256::EncodedPoint::from_bytes(point).ok()?.compress();
-            TokenPublic::parse(Protocol::Pkcs11P256, &Bytes(key.as_bytes().to_vec())).ok()
+            DevicePublicKey::parse(Protocol::Pkcs11P256, &Bytes(key.as_bytes().to_vec())).ok()
         }
         KeyKind::Ed25519 => {
-            TokenPublic::parse(Protocol::Pkcs11Ed25519, &Bytes(point.to_vec())).ok()
+            DevicePublicKey::parse(Protocol::Pkcs11Ed25519, &Bytes(point.to_vec())).ok()
         }
         KeyKind::Rsa2048 => None,
     }
 }
 
-fn rsa_public_key(attributes: &[Attribute]) -> Option<TokenPublic> {
+fn rsa_public_key(attributes: &[Attribute]) -> Option<DevicePublicKey> {
     let without_leading_zeros =
         |bytes: &[u8]| -> Vec<u8> { bytes.iter().copied().skip_while(|byte| *byte == 0).collect() };
     // The library returns attributes in the order in which they were requested.
@@ -182,5 +182,5 @@ fn rsa_public_key(attributes: &[Attribute]) -> Option<TokenPublic> {
     if without_leading_zeros(exponent) != F4 {
         return None;
     }
-    TokenPublic::rsa(without_leading_zeros(modulus).try_into().ok()?)
+    DevicePublicKey::rsa(without_leading_zeros(modulus).try_into().ok()?)
 }

@@ -1,6 +1,6 @@
 //! Batches whose transaction pays something else than their members, and members that would be paid twice.
 
-use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, BatchPayout, ReturnAuthorised, ReturnPurpose};
@@ -49,7 +49,7 @@ impl TwoPayees {
         bend(&mut payouts);
         let paid: u128 = payouts.iter().map(|payout| payout.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
-        let plan = Plan { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
+        let plan = CoinSelection { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
         let chain = utxo::Chain::of(NETWORK).unwrap();
         let key_of = |path| Some(wallet.key_of(path));
         let unsigned = utxo::build_batch(chain, &payouts, &plan, CHANGE, key_of).unwrap();

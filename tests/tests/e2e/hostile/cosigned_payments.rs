@@ -9,7 +9,7 @@ use bitcoin::absolute::LockTime;
 use bitcoin::psbt::{Psbt, PsbtSighashType};
 use bitcoin::sighash::{EcdsaSighashType, TapSighashType};
 use strongroom_chains::bitcoin::multisig::build;
-use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
 use strongroom_domain::wallet::Utxo;
@@ -82,7 +82,7 @@ fn on_both() -> Vec<(&'static str, Bent)> {
             })
         }),
         ("cosigners-change-at-an-address-that-log-does-not-know", |s, i, coin| {
-            let plan = Plan {
+            let plan = CoinSelection {
                 inputs: vec![coin.clone()],
                 change: Some(Amount::new(COIN - AMOUNT - FEE)),
                 fee: Amount::new(FEE),

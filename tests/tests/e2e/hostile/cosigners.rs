@@ -9,9 +9,9 @@ use bitcoin::{NetworkKind, OutPoint as Spent, Sequence, Transaction, TxIn, TxOut
 use bitcoin::{absolute::LockTime, transaction::Version};
 use std::collections::BTreeMap;
 use strongroom_chains::bitcoin::multisig::{
-    Descriptor, KeyExpression, Partial, Places, Shape, UnsignedTx, build,
+    Descriptor, KeyExpression, PartialSignatures, CosignerSet, ScriptType, UnsignedTx, build,
 };
-use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::{key_address, spend_proof};
 use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
@@ -117,7 +117,7 @@ impl Cluster {
 
     fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
-        let places = Places::of_key(&active).unwrap();
+        let places = CosignerSet::of_key(&active).unwrap();
         let log = self.ledger.state.charter.in_force().unwrap().log;
         let text = statement::spend_proof(log, key, 1, active.proven_as());
         let digest = spend_proof::digest(&text);
@@ -176,7 +176,7 @@ impl Cluster {
             package: active.public_package.clone(),
             signers,
         };
-        let descriptor = Places::of_key(&active).unwrap().descriptor;
+        let descriptor = CosignerSet::of_key(&active).unwrap().descriptor;
         Shared { wallet, descriptor, previous: BTreeMap::new() }
     }
 
@@ -194,7 +194,7 @@ impl Cluster {
     pub(super) fn both_sign(&self, shared: &Shared, request: &TransferRequest, attempt: u32) {
         let transfer = request.intent.transfer;
         let active = self.ledger.state.keys[&shared.wallet.key].active().unwrap();
-        let places = Places::of_key(active).unwrap();
+        let places = CosignerSet::of_key(active).unwrap();
         let current = &self.ledger.state.transfers[&transfer].attempts().unwrap().current;
         let chain = utxo::Chain::of(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
@@ -203,21 +203,21 @@ impl Cluster {
             let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
-            Partial { place: places.signers[&self.id(signer)], signatures }
+            PartialSignatures { place: places.signers[&self.id(signer)], signatures }
         };
         unsigned.combine(&self.cosigners.map(part)).unwrap();
     }
 }
 
 /// Signs with a key below an account key, as wallets of this script type do.
-fn sign(account: &Xpriv, path: [u32; 2], shape: Shape, digest: [u8; 32]) -> [u8; 64] {
+fn sign(account: &Xpriv, path: [u32; 2], shape: ScriptType, digest: [u8; 32]) -> [u8; 64] {
     let secp = Secp256k1::new();
     let steps = path.map(|step| ChildNumber::from_normal_idx(step).unwrap());
     let key = account.derive_priv(&secp, &steps).unwrap();
     let message = Message::from_digest(digest);
     match shape {
-        Shape::P2wsh => secp.sign_ecdsa(&message, &key.private_key).serialize_compact(),
-        Shape::P2tr => *secp.sign_schnorr_no_aux_rand(&message, &key.to_keypair(&secp)).as_ref(),
+        ScriptType::P2wsh => secp.sign_ecdsa(&message, &key.private_key).serialize_compact(),
+        ScriptType::P2tr => *secp.sign_schnorr_no_aux_rand(&message, &key.to_keypair(&secp)).as_ref(),
     }
 }
 
@@ -261,7 +261,7 @@ impl Shared {
     ) -> Bytes {
         let sum: u128 = coins.iter().map(|coin| coin.amount.units()).sum();
         let change = sum - intent.amount.units() - fee;
-        let plan = Plan {
+        let plan = CoinSelection {
             inputs: coins.to_vec(),
             change: (change > 0).then(|| Amount::new(change)),
             fee: Amount::new(fee),

@@ -8,7 +8,7 @@ use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::secp256k1::{Secp256k1, SecretKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::{sync::Arc, time::Duration};
-use strongroom_chains::lightning::{Act, Order};
+use strongroom_chains::lightning::{GateAction, GateInstruction};
 use strongroom_chains::{Payable, key_address, payable};
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, DepositOrigin, SeenAgain};
@@ -222,27 +222,27 @@ impl Node {
     }
 
     /// An approved payment of an invoice, and the honest order for it.
-    fn approved(&self, cluster: &mut Cluster, invoice: &str) -> Order {
+    fn approved(&self, cluster: &mut Cluster, invoice: &str) -> GateInstruction {
         let intent = self.paying(invoice);
         let ledger = &mut cluster.ledger;
         let transfer = intent.transfer;
         let (proposal, command) = request(ledger, intent);
         ledger.run(command);
         ledger.reach_quorum(proposal);
-        let act = Act::Pay { invoice: invoice.to_owned(), max_fee: FEE };
-        Order { transfer, start_before: ledger.now.plus_seconds(300), act }
+        let act = GateAction::Pay { invoice: invoice.to_owned(), max_fee: FEE };
+        GateInstruction { transfer, start_before: ledger.now.plus_seconds(300), act }
     }
 
     /// Requests a channel, or its close. Returns an order that does something with it.
-    fn moves(&self, cluster: &mut Cluster, to: Address, amount: Amount, act: Act) -> Order {
+    fn moves(&self, cluster: &mut Cluster, to: Address, amount: Amount, act: GateAction) -> GateInstruction {
         let request = channel(&self.wallet, to, amount.units());
         let transfer = request.intent.transfer;
         cluster.ledger.run(Command::RequestMove(request));
-        Order { transfer, start_before: cluster.ledger.now.plus_seconds(300), act }
+        GateInstruction { transfer, start_before: cluster.ledger.now.plus_seconds(300), act }
     }
 
     /// Authorises an order for a transfer, whatever it does.
-    fn authorise(&self, cluster: &mut Cluster, transfer: TransferId, order: &Order) {
+    fn authorise(&self, cluster: &mut Cluster, transfer: TransferId, order: &GateInstruction) {
         let attempt = self.wallet.attempt(order.encode().unwrap().into(), FEE.units());
         let spends = Spends::Balance { own_pays_fee: false };
         cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
@@ -250,7 +250,7 @@ impl Node {
 
     /// The signers must refuse this order, and go on.
     #[track_caller]
-    fn refuses(&self, cluster: &mut Cluster, name: &str, transfer: TransferId, order: &Order) {
+    fn refuses(&self, cluster: &mut Cluster, name: &str, transfer: TransferId, order: &GateInstruction) {
         self.authorise(cluster, transfer, order);
         answers(name, &cluster.reader(0).commit(transfer, 1));
         cluster.goes_on();
@@ -258,10 +258,10 @@ impl Node {
 }
 
 /// Makes an honest order false. Gets the time of its invoice, and the byte of its preimage.
-type Bend = fn(&mut Order, (Timestamp, u8));
+type Bend = fn(&mut GateInstruction, (Timestamp, u8));
 
-fn paying(order: &mut Order, invoice: String) {
-    order.act = Act::Pay { invoice, max_fee: FEE };
+fn paying(order: &mut GateInstruction, invoice: String) {
+    order.act = GateAction::Pay { invoice, max_fee: FEE };
 }
 
 const BENT: [(&str, Bend); 7] = [
@@ -276,7 +276,7 @@ const BENT: [(&str, Bend); 7] = [
     }),
     ("lightning-another-fee-than-stated", |order, (at, preimage)| {
         let invoice = invoice(at, PAYEE, AMOUNT, preimage);
-        order.act = Act::Pay { invoice, max_fee: CAP };
+        order.act = GateAction::Pay { invoice, max_fee: CAP };
     }),
     ("lightning-order-that-ends-after-its-invoice", |order, (at, _)| {
         order.start_before = at.plus_seconds(VALID_S + 1);
@@ -287,7 +287,7 @@ const BENT: [(&str, Bend); 7] = [
     ("lightning-channel-in-place-of-payment", |order, _| {
         let peer = id(PAYEE);
         let amount = Amount::new(AMOUNT.into());
-        order.act = Act::Open { peer, amount, max_fee: FEE };
+        order.act = GateAction::Open { peer, amount, max_fee: FEE };
     }),
 ];
 
@@ -359,8 +359,8 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     });
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));
     let amount = Amount::new(AMOUNT.into());
-    let close = |channel: &str| Act::Close { channel: channel.parse().unwrap(), max_fee: FEE };
-    let open = Act::Open { peer: id(STRANGER), amount, max_fee: FEE };
+    let close = |channel: &str| GateAction::Close { channel: channel.parse().unwrap(), max_fee: FEE };
+    let open = GateAction::Open { peer: id(STRANGER), amount, max_fee: FEE };
     for (name, to, amount, act) in [
         ("lightning-channel-with-another-peer", id(PEER), amount, open),
         (

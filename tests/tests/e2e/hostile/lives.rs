@@ -4,7 +4,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
-use strongroom_chains::{Context, ethereum, family};
+use strongroom_chains::{WalletContext, ethereum, family};
 use strongroom_domain::charter::PeopleChange;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
@@ -65,7 +65,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let fee = attempts.current.fee;
     let paid = attempts.request.intent.amount_after_fee(fee).unwrap();
     let signed = attempts.signed.as_ref().unwrap();
-    let wallet = Context::of(&ledger.state, attempts.request.intent.wallet).unwrap();
+    let wallet = WalletContext::of(&ledger.state, attempts.request.intent.wallet).unwrap();
     let change = family(wallet.holding.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
     let block = BlockRef { height: 9, hash: hash.into() };

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_chains::bitcoin::multisig::{Partial, Places, UnsignedTx};
+use strongroom_chains::bitcoin::multisig::{PartialSignatures, CosignerSet, UnsignedTx};
 use strongroom_chains::spend_proof::{payload, verify_proof};
-use strongroom_chains::{Context, Sender, messages};
+use strongroom_chains::{WalletContext, Sender, messages};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::{KeyScheme, Halted, PossessionStatus, Protocol, Proven};
 use strongroom_domain::proposal::ProveReserves;
@@ -258,7 +258,7 @@ fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String
     let log = state.charter.in_force().unwrap().log;
     let open = state.reserves.open().unwrap();
     let text = statement::reserve_proof(log, open, wallet.id).unwrap();
-    (Context::of(state, wallet.id).unwrap().sender(), text)
+    (WalletContext::of(state, wallet.id).unwrap().sender(), text)
 }
 
 #[test]
@@ -287,10 +287,10 @@ fn reserves_are_signed_in_the_form_of_each_network() {
 
     let (sender, text) = request(&cluster, &shared.wallet);
     let unsigned = UnsignedTx::of_message(sender, &text).unwrap();
-    let places = Places::of_key(sender.key).unwrap();
+    let places = CosignerSet::of_key(sender.key).unwrap();
     let partials = cluster.cosigners.map(|holder| {
         let signatures = vec![signs(&shared.wallet, holder)];
-        Partial { place: places.signers[&cluster.id(holder)], signatures }
+        PartialSignatures { place: places.signers[&cluster.id(holder)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();

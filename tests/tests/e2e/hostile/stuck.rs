@@ -2,7 +2,7 @@
 //! The log is valid, so only the signer can notice it in the bytes. It must refuse each, and then
 //! sign an honest one.
 
-use strongroom_chains::bitcoin::{self as utxo, Bid, SatPerKvb};
+use strongroom_chains::bitcoin::{self as utxo, FeeBump, SatPerKvb};
 use strongroom_chains::ethereum;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
@@ -44,7 +44,7 @@ fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes
     // The fee rate is so low that the minimum decides: the replaced fee, and a satoshi for each of the
     // child's 111 virtual bytes.
     let replaced = Some(Amount::new(fee - 111));
-    let bid = Bid { rate: SatPerKvb(0), cap: Amount::new(u64::MAX.into()), replaced };
+    let bid = FeeBump { rate: SatPerKvb(0), cap: Amount::new(u64::MAX.into()), replaced };
     let made = utxo::child(&parent, &owns, to, |path| Some(c.key_of(path)), bid);
     made.unwrap().to_bytes()
 }
@@ -58,7 +58,7 @@ pub(super) fn cancellation(c: &TestWallet, coin: &Utxo) -> (Bytes, u128) {
     let chain = utxo::Chain::of(c.network).unwrap();
     let cap = Amount::new(FEE_CAP);
     let replaced = Some(Amount::new(MORE));
-    let bid = Bid { rate: SatPerKvb(1_000), cap, replaced };
+    let bid = FeeBump { rate: SatPerKvb(1_000), cap, replaced };
     let key = |path| Some(c.key_of(path));
     let made = utxo::cancel(chain, std::slice::from_ref(coin), CHANGE, key, bid).unwrap();
     (made.to_bytes(), made.fee().unwrap().units())

@@ -1,7 +1,7 @@
 //! Wallets that a compromised server gives up, or empties to another address. The signer stops at
 //! such a log, refuses such transactions by the rule in the catalogue, and signs an honest sweep.
 
-use strongroom_chains::bitcoin::{self as utxo, Plan};
+use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
@@ -92,7 +92,7 @@ pub(super) fn sweep(
 
 pub(super) fn bytes(old: &TestWallet, coin: &Utxo, to: &Address) -> Bytes {
     let chain = utxo::Chain::of(NETWORK).unwrap();
-    let plan = Plan { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
+    let plan = CoinSelection { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
     let intent = Intent { amount: coin.amount, ..sweep_intent(old, to) };
     let key_of = |path| Some(old.key_of(path));
     utxo::build(chain, &intent, &plan, CHANGE, key_of).unwrap().to_bytes()

@@ -11,7 +11,7 @@ pub(crate) use payments::{PsbtFiles, prove, psbt, sign};
 use serde_json::{Value, json};
 use std::fs;
 use strongroom_chains::bitcoin::{
-    Chain, Plan,
+    Chain, CoinSelection,
     multisig::{Descriptor, build},
 };
 use strongroom_domain::{
@@ -198,7 +198,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
     let amount = |units: u64| Amount::new(units.into());
     let coin = Utxo::new(outpoint, amount(100_000_000), path);
     let change = Some(amount(49_990_000));
-    let plan = Plan { inputs: vec![coin], change, fee: amount(10_000) };
+    let plan = CoinSelection { inputs: vec![coin], change, fee: amount(10_000) };
     let id = "01890a5d-ac96-774b-bcce-b302099a8057";
     let intent = Intent {
         transfer: id.parse().unwrap(),

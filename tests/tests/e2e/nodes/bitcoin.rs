@@ -6,10 +6,10 @@
 
 use serde_json::json;
 use strongroom_chains::SignedTx;
-use strongroom_chains::bitcoin::Quote;
+use strongroom_chains::bitcoin::BitcoinTxParams;
 use strongroom_domain::{Address, Amount, Tokens};
 use strongroom_rpc::{
-    ChainNode as _, Held, Items, NodeError, RejectionReason, ScanScope, Submission,
+    ChainNode as _, OnChainBalance, NftCandidates, NodeError, RejectionReason, ScanScope, BroadcastOutcome,
     TransactionStatus,
 };
 use strongroom_sandbox::regtest::{
@@ -84,17 +84,17 @@ async fn a_bitcoin_transaction_can_be_submitted_again() {
         let status = async || client.transaction_status(&spend.id().into(), since).await.unwrap();
 
         assert_eq!(status().await, TransactionStatus::Unknown);
-        assert_eq!(submit().await, Submission::Accepted);
-        assert!(matches!(submit().await, Submission::Accepted | Submission::AlreadyKnown));
+        assert_eq!(submit().await, BroadcastOutcome::Accepted);
+        assert!(matches!(submit().await, BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown));
         assert_eq!(status().await, TransactionStatus::InMempool);
         node.mine(1);
-        assert_eq!(submit().await, Submission::AlreadyKnown);
+        assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);
         let next = spender.spend(&spend.coin(), &spender.script(), 49_980_000);
         let accepted = client.submit(&next.signed(), since).await.unwrap();
-        assert_eq!(accepted, Submission::Accepted);
+        assert_eq!(accepted, BroadcastOutcome::Accepted);
         node.mine(1);
         // All outputs are spent, so the node itself doesn't know the transaction any more.
-        assert_eq!(submit().await, Submission::AlreadyKnown);
+        assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);
         assert!(matches!(status().await, TransactionStatus::InBlock(at) if at.confirmations == 2));
     }
 }
@@ -110,7 +110,7 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
         let held = async || {
             let tip = client.tip().await.unwrap();
             let tokens = Tokens::default();
-            let items = Items::new();
+            let items = NftCandidates::new();
             let holdings = match client.look_up(&outpoints).await.unwrap() {
                 Some(holdings) => holdings,
                 None => client
@@ -127,7 +127,7 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
             assert_eq!(holdings.at, tip);
             holdings.held
         };
-        let expected = Held {
+        let expected = OnChainBalance {
             address: ours[0].clone(),
             asset: node.network().chain().network.native_asset(),
             amount: Amount::new(50_000_000),
@@ -136,7 +136,7 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
         };
         assert_eq!(held().await, std::slice::from_ref(&expected));
         let spend = spender.spend(&coin, &payee.script(), 49_990_000);
-        assert_eq!(client.submit(&spend.signed(), 0).await.unwrap(), Submission::Accepted);
+        assert_eq!(client.submit(&spend.signed(), 0).await.unwrap(), BroadcastOutcome::Accepted);
         assert_eq!(held().await, [expected], "the transaction is only in the memory pool");
         node.mine(1);
         assert_eq!(held().await, []);
@@ -155,7 +155,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
         unsigned.corrupt_signature();
         let reason = async |signed: SignedTx| {
             let answer = client.submit(&signed, since).await.unwrap();
-            let Submission::Rejected(rejection) = answer else { panic!("{answer:?}") };
+            let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
             assert!(!rejection.message.is_empty());
             rejection.reason
         };
@@ -166,7 +166,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
         let free = spender.spend(&coin, &spender.script(), 50_000_000);
         assert_eq!(reason(free.signed()).await, RejectionReason::FeeTooLow);
         let first_sent = client.submit(&first.signed(), since).await.unwrap();
-        assert_eq!(first_sent, Submission::Accepted);
+        assert_eq!(first_sent, BroadcastOutcome::Accepted);
         let rival = spender.spend(&coin, &spender.script(), 49_950_000);
         // litecoind doesn't allow replacements by default, and Bitcoin Cash never does, although
         // both signal RBF.
@@ -196,17 +196,17 @@ async fn a_replacement_must_offer_more_and_excludes_what_it_replaced() {
         for attempt in &attempts {
             answers.push(client.submit(&attempt.signed(), since).await.unwrap());
         }
-        assert_eq!(answers[0], Submission::Accepted);
+        assert_eq!(answers[0], BroadcastOutcome::Accepted);
         let cheaper = RejectionReason::FeeTooLow;
-        let refused = matches!(&answers[1], Submission::Rejected(no) if no.reason == cheaper);
+        let refused = matches!(&answers[1], BroadcastOutcome::Rejected(no) if no.reason == cheaper);
         assert!(refused, "{answers:?}");
-        assert_eq!(answers[2], Submission::Accepted);
+        assert_eq!(answers[2], BroadcastOutcome::Accepted);
         node.mine(1);
         let replaced = client.transaction_status(&attempts[0].id().into(), since).await.unwrap();
         assert_eq!(replaced, TransactionStatus::Unknown);
         let late = client.submit(&attempts[0].signed(), since).await.unwrap();
         let superseded = RejectionReason::Superseded;
-        assert!(matches!(late, Submission::Rejected(no) if no.reason == superseded));
+        assert!(matches!(late, BroadcastOutcome::Rejected(no) if no.reason == superseded));
     }
 }
 
@@ -301,7 +301,7 @@ async fn a_transaction_nobody_sent_is_unknown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_fee_rate_without_an_estimate_is_the_fallback() {
     for node in nodes() {
-        let Quote { per_kvb, floor_per_kvb } = node.client().fee_rate(6).await.unwrap();
+        let BitcoinTxParams { per_kvb, floor_per_kvb } = node.client().fee_rate(6).await.unwrap();
         // Bitcoin Cash has no fee estimation, so the fallback is twice the minimum.
         assert_eq!(per_kvb, if node.network() == CASH { 2_000 } else { 10_000 });
         // 1000 on litecoind and btcd, and a tenth of it since Bitcoin Core 30.

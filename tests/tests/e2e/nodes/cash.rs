@@ -5,7 +5,7 @@ use bitcoin::key::Keypair;
 use bitcoin::{PublicKey, ScriptBuf};
 use strongroom_domain::wallet::{OutPoint, SingleUse};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
-use strongroom_rpc::{ChainNode, Items, RejectionReason, ScanScope, Submission};
+use strongroom_rpc::{ChainNode, NftCandidates, RejectionReason, ScanScope, BroadcastOutcome};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE, CashNode};
 
 use super::taproot::Spender;
@@ -27,9 +27,9 @@ async fn a_signature_without_forkid_is_rejected() {
     let at = 42 + usize::from(bad.raw.0[42]);
     assert_eq!(std::mem::replace(&mut bad.raw.0[at], 0x01), CASH_HASH_TYPE);
     let answer = client.submit(&bad, 0).await.unwrap();
-    let Submission::Rejected(rejection) = answer else { panic!("{answer:?}") };
+    let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
     assert_eq!(rejection.reason, RejectionReason::Invalid, "{}", rejection.message);
-    assert_eq!(client.submit(&good, 0).await.unwrap(), Submission::Accepted);
+    assert_eq!(client.submit(&good, 0).await.unwrap(), BroadcastOutcome::Accepted);
 }
 
 /// Spending them as ordinary outputs would burn the tokens.
@@ -53,7 +53,7 @@ async fn outputs_with_cashtokens_are_ignored() {
     }
     let [arrival] = arrivals.as_slice() else { panic!("{arrivals:?}") };
     assert_eq!((&arrival.place, arrival.amount), (&format!("{paid}:0"), Amount::new(20_000)));
-    let items = Items::new();
+    let items = NftCandidates::new();
     let holdings = client
         .holdings(ScanScope {
             addresses: &[ours],

@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
 use strongroom_rpc::{
-    ChainNode, EthereumNode, NodeError, RejectionReason, Submission, TransactionStatus,
+    ChainNode, EthereumNode, NodeError, RejectionReason, BroadcastOutcome, TransactionStatus,
 };
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
@@ -94,12 +94,12 @@ async fn an_ethereum_transaction_can_be_submitted_again() {
     let transfer = sign(&node, 0, &node.account(1), ETHER);
     assert_eq!(client.transaction_status(&transfer.id).await.unwrap(), TransactionStatus::Unknown);
     let submit = async || client.submit(&transfer).await.unwrap();
-    assert_eq!(submit().await, Submission::Accepted);
-    assert_eq!(submit().await, Submission::AlreadyKnown);
+    assert_eq!(submit().await, BroadcastOutcome::Accepted);
+    assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);
     node.mine(1);
-    assert_eq!(submit().await, Submission::AlreadyKnown);
+    assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);
     node.mine(2);
-    assert_eq!(submit().await, Submission::AlreadyKnown);
+    assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -108,7 +108,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
     let client = node.client();
     let reason = async |transfer: &SignedTx| {
         let answer = client.submit(transfer).await.unwrap();
-        let Submission::Rejected(rejection) = answer else { panic!("{answer:?}") };
+        let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
         assert!(!rejection.message.is_empty());
         rejection.reason
     };
@@ -118,7 +118,7 @@ async fn a_rejected_transaction_comes_with_its_reason() {
     // The same account nonce but other content, so only one of the two can be included.
     let first = sign(&node, 0, &node.account(1), 1);
     let second = sign(&node, 0, &node.account(1), 2);
-    assert_eq!(client.submit(&first).await.unwrap(), Submission::Accepted);
+    assert_eq!(client.submit(&first).await.unwrap(), BroadcastOutcome::Accepted);
     assert_eq!(reason(&second).await, RejectionReason::FeeTooLow, "a replacement must pay more");
     node.mine(1);
     assert_eq!(reason(&second).await, RejectionReason::Superseded);

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 use strongroom_domain::{Address, Tokens};
-use strongroom_rpc::{ChainNode, Submission, TransactionStatus};
+use strongroom_rpc::{ChainNode, BroadcastOutcome, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Core};
 
 use super::taproot::Spender;
@@ -65,7 +65,7 @@ async fn a_deposit_names_its_taproot_sender_if_the_node_has_an_index() {
         let coin = sender.receive(&node, 1_000_000);
         let payment = sender.spend(&coin, &receiver.script(), 990_000);
         let sent = client.submit(&payment.signed(), 0).await.unwrap();
-        assert_eq!(sent, Submission::Accepted);
+        assert_eq!(sent, BroadcastOutcome::Accepted);
         node.mine(1);
         let mut is_ours = |address: &Address| *address == to;
         let tokens = Tokens::default();

@@ -2,7 +2,7 @@
 //! nodes of every network. Other families have tests of whole deployments.
 
 use strongroom_chains::SignedTx;
-use strongroom_rpc::{ChainNode, Submission, TransactionStatus};
+use strongroom_rpc::{ChainNode, BroadcastOutcome, TransactionStatus};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,6 +23,6 @@ async fn nodes_of_both_families_answer_through_the_port() {
         let nobodys = SignedTx { raw: vec![0].into(), id: "07".repeat(32).into() };
         assert_eq!(node.status(&nobodys.id, 0).await.unwrap(), TransactionStatus::Unknown);
         let answer = node.submit(&nobodys, 0).await.unwrap();
-        assert!(matches!(answer, Submission::Rejected(_)), "{answer:?}");
+        assert!(matches!(answer, BroadcastOutcome::Rejected(_)), "{answer:?}");
     }
 }

@@ -11,7 +11,7 @@ use bitcoin::transaction::Version;
 use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness};
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
-use strongroom_rpc::{RejectionReason, Submission, TransactionStatus};
+use strongroom_rpc::{RejectionReason, BroadcastOutcome, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
 
 use super::cash;
@@ -148,10 +148,10 @@ async fn taproot_key_path_spends_work_from_the_start_of_both_regtests() {
         let genuine = spend.signed();
         spend.corrupt_signature();
         let forged = client.submit(&spend.signed(), 0).await.unwrap();
-        let Submission::Rejected(rejection) = forged else { panic!("{forged:?}") };
+        let BroadcastOutcome::Rejected(rejection) = forged else { panic!("{forged:?}") };
         assert_eq!(rejection.reason, RejectionReason::Invalid, "{}", rejection.message);
         let sent = client.submit(&genuine, 0).await.unwrap();
-        assert_eq!(sent, Submission::Accepted);
+        assert_eq!(sent, BroadcastOutcome::Accepted);
         node.mine(1);
         let status = client.transaction_status(&genuine.id, node.height()).await.unwrap();
         assert!(matches!(status, TransactionStatus::InBlock(at) if at.confirmations == 1));
@@ -170,13 +170,13 @@ async fn the_dust_limit_of_a_taproot_output_is_the_networks_own() {
         let coin = spender.receive(node.as_ref(), 10_000);
         let dust = spender.spend(&coin, &spender.script(), least - 1);
         let answer = client.submit(&dust.signed(), 0).await.unwrap();
-        let Submission::Rejected(rejection) = answer else {
+        let BroadcastOutcome::Rejected(rejection) = answer else {
             panic!("{:?}: {answer:?}", node.network())
         };
         assert!(rejection.message.contains("dust"), "{}", rejection.message);
         assert_eq!(rejection.reason, RejectionReason::Invalid);
         let enough = spender.spend(&coin, &spender.script(), least);
         let answer = client.submit(&enough.signed(), 0).await.unwrap();
-        assert_eq!(answer, Submission::Accepted);
+        assert_eq!(answer, BroadcastOutcome::Accepted);
     }
 }

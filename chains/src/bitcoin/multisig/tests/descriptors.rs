@@ -1,6 +1,6 @@
 //! Compares descriptors with those of miniscript, and refuses invalid ones.
 
-use super::{SHAPES, Shape, TestWallet, extended, fixed};
+use super::{SHAPES, ScriptType, TestWallet, extended, fixed};
 use crate::bitcoin::{
     Chain,
     multisig::{Descriptor, DescriptorError, KeyExpression},
@@ -36,7 +36,7 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
             let theirs = definite.max_weight_to_satisfy().unwrap().to_wu();
             // miniscript doesn't count the byte with the number of witness items, and reserves a
             // sighash byte for each BIP 340 signature, which the default sighash lacks.
-            let room = if shape == Shape::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
+            let room = if shape == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
             assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{shape:?}");
         }
     }
@@ -95,7 +95,7 @@ fn descriptors_for_receiving_and_change_make_one_wallet() {
 
 #[test]
 fn each_network_has_its_own_spelling_of_the_same_output() {
-    for (shape, begins) in [(Shape::P2wsh, "1q"), (Shape::P2tr, "1p")] {
+    for (shape, begins) in [(ScriptType::P2wsh, "1q"), (ScriptType::P2tr, "1p")] {
         let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
         for chain in Chain::ALL.into_iter().filter(|chain| !chain.cash) {
             let address = wallet.descriptor.address(chain, deposit(0)).unwrap();
@@ -218,8 +218,8 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
     let [bitcoin, litecoin, test] =
         [Network::BITCOIN, Network::LITECOIN, Network::LITECOIN_REGTEST]
             .map(|network| Chain::of(network).unwrap());
-    let wsh = Shape::P2wsh;
-    let tr = Shape::P2tr;
+    let wsh = ScriptType::P2wsh;
+    let tr = ScriptType::P2tr;
     for (prefix, version, shape, chain, refusal) in [
         ("xpub", "0488b21e", tr, bitcoin, None),
         ("xpub", "0488b21e", wsh, test, None),

@@ -8,9 +8,9 @@ mod remedies;
 mod spending;
 mod vectors;
 
-use super::{Descriptor, KeyExpression, Partial, Shape, UnsignedTx, build};
+use super::{Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx, build};
 use crate::bitcoin::{
-    Chain, Destination, Plan,
+    Chain, Destination, CoinSelection,
     tests::{intent, sats},
 };
 use bitcoin::{
@@ -31,7 +31,7 @@ use strongroom_domain::{
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
 
-const SHAPES: [Shape; 2] = [Shape::P2wsh, Shape::P2tr];
+const SHAPES: [ScriptType; 2] = [ScriptType::P2wsh, ScriptType::P2tr];
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 7 };
 
 /// A cosigner's secret.
@@ -82,7 +82,7 @@ fn fixed(number: usize) -> KeyExpression {
 
 impl TestWallet {
     /// The first cosigner has a fixed key, like a device that can't derive keys.
-    fn new(network: Network, shape: Shape, threshold: usize, cosigners: usize) -> Self {
+    fn new(network: Network, shape: ScriptType, threshold: usize, cosigners: usize) -> Self {
         let pairs = (0..cosigners).map(|number| match number {
             0 => (fixed(0), CosignerSecret::Fixed(fixed_secret(0))),
             _ => (extended(number), CosignerSecret::Master(master(number))),
@@ -140,7 +140,7 @@ impl TestWallet {
     }
 
     /// Decodes a transaction as signers do.
-    fn read(&self, unsigned: &UnsignedTx) -> crate::Decoded {
+    fn read(&self, unsigned: &UnsignedTx) -> crate::DecodedTx {
         unsigned.decode(&|address| self.owns(address)).unwrap()
     }
 
@@ -148,7 +148,7 @@ impl TestWallet {
     fn example(&self) -> UnsignedTx {
         let paid = self.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 41_000;
         let plan =
-            Plan { inputs: self.coins.clone(), change: Some(sats(40_000)), fee: sats(1_000) };
+            CoinSelection { inputs: self.coins.clone(), change: Some(sats(40_000)), fee: sats(1_000) };
         let to = Destination::P2wpkh([9; 20]).address(self.chain).unwrap();
         let intent = intent(self.chain.network, to, paid, u128::MAX);
         build(self.chain, &self.descriptor, &intent, &plan, CHANGE, |coin| {
@@ -157,7 +157,7 @@ impl TestWallet {
         .unwrap()
     }
 
-    fn sign(&self, unsigned: &UnsignedTx, place: usize) -> Partial {
+    fn sign(&self, unsigned: &UnsignedTx, place: usize) -> PartialSignatures {
         let signatures = unsigned.payloads(place).into_iter().map(|payload| {
             let secret = match &self.secrets[place] {
                 CosignerSecret::Fixed(secret) => *secret,
@@ -169,17 +169,17 @@ impl TestWallet {
             assert_eq!(secret.public_key(&SIGNING).serialize(), payload.key);
             let message = Message::from_digest(payload.digest);
             match self.descriptor.shape() {
-                Shape::P2wsh => SIGNING.sign_ecdsa(&message, &secret).serialize_compact(),
-                Shape::P2tr => {
+                ScriptType::P2wsh => SIGNING.sign_ecdsa(&message, &secret).serialize_compact(),
+                ScriptType::P2tr => {
                     let pair = Keypair::from_secret_key(&SIGNING, &secret);
                     SIGNING.sign_schnorr_no_aux_rand(&message, &pair).serialize()
                 }
             }
         });
-        Partial { place, signatures: signatures.collect() }
+        PartialSignatures { place, signatures: signatures.collect() }
     }
 
-    fn sign_all(&self, unsigned: &UnsignedTx) -> Vec<Partial> {
+    fn sign_all(&self, unsigned: &UnsignedTx) -> Vec<PartialSignatures> {
         (0..self.secrets.len()).map(|place| self.sign(unsigned, place)).collect()
     }
 }

@@ -1,6 +1,6 @@
 //! Exchanges PSBTs with another library, which knows only the exported descriptor.
 
-use super::{CHANGE, SHAPES, SIGNING, Shape, TestWallet, spending::consensus};
+use super::{CHANGE, SHAPES, SIGNING, ScriptType, TestWallet, spending::consensus};
 use crate::bitcoin::{
     Destination,
     multisig::{OutputKind, PartlySigned, ReadError},
@@ -43,7 +43,7 @@ fn other_software_can_make_and_finalise_the_psbts_that_we_sign() {
 /// `combinepsbt` of Bitcoin Core sorts partial signatures by the hashes of their keys.
 #[test]
 fn signatures_may_be_in_any_order() {
-    let wallet = TestWallet::new(Network::BITCOIN, Shape::P2wsh, 2, 3);
+    let wallet = TestWallet::new(Network::BITCOIN, ScriptType::P2wsh, 2, 3);
     let unsigned = wallet.example();
     let parts = [wallet.sign(&unsigned, 0), wallet.sign(&unsigned, 1)];
     let own_psbt = unsigned.psbt_with(&parts).unwrap();
@@ -88,7 +88,7 @@ fn a_psbt_may_contain_only_signatures() {
 fn the_error_for_a_psbt_of_version_2_says_what_to_do() {
     let psbt = "cHNidP8BAgQCAAAAAQQBAQEFAQIB+wQCAAAAAAEOIAsK2SFBnByHGXNdctxzn56p4GONH+TB7vD5lECEgV/IAQ8EAAAAAAABAwgACK8vAAAAAAEEFgAUxDD2TEdW2jENvRoIVXLvKZkmJywAAQMIi73rCwAAAAABBBYAFE3Rk6yWSlasG54cyoRU/i9HT4UTAA==";
     let psbt = BASE64_STANDARD.decode(psbt).unwrap();
-    let wallet = TestWallet::new(Network::BITCOIN, Shape::P2wsh, 2, 3);
+    let wallet = TestWallet::new(Network::BITCOIN, ScriptType::P2wsh, 2, 3);
     let refused = PartlySigned::read(wallet.chain, &wallet.descriptor, &psbt).unwrap_err();
     assert_eq!(refused, ReadError::Version);
     assert!(refused.to_string().contains("save it as version 0"));

@@ -1,7 +1,7 @@
 //! Property tests of reading PSBTs, descriptors and signatures.
 
-use super::{SHAPES, Shape, TestWallet};
-use crate::bitcoin::multisig::{Descriptor, KeyExpression, Partial, PartlySigned, UnsignedTx};
+use super::{SHAPES, ScriptType, TestWallet};
+use crate::bitcoin::multisig::{Descriptor, KeyExpression, PartialSignatures, PartlySigned, UnsignedTx};
 use proptest::prelude::*;
 use std::sync::LazyLock;
 use strongroom_domain::{Bytes, Network};
@@ -10,7 +10,7 @@ use strongroom_domain::{Bytes, Network};
 struct Ready {
     wallet: TestWallet,
     unsigned: UnsignedTx,
-    part: Partial,
+    part: PartialSignatures,
     signed: Bytes,
 }
 
@@ -94,7 +94,7 @@ proptest! {
 #[test]
 fn high_s_is_refused() {
     let ready = ready(false);
-    assert_eq!(ready.wallet.descriptor.shape(), Shape::P2wsh);
+    assert_eq!(ready.wallet.descriptor.shape(), ScriptType::P2wsh);
     let mut part = ready.part.clone();
     let s = part.signatures[0][32..].to_vec();
     let s = bitcoin::secp256k1::SecretKey::from_slice(&s).unwrap().negate();

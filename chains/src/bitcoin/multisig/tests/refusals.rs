@@ -1,6 +1,6 @@
 //! Refusals of PSBTs from outside. Each test changes one thing.
 
-use super::{SHAPES, Shape, TestWallet};
+use super::{SHAPES, ScriptType, TestWallet};
 use crate::bitcoin::multisig::{CombineError, OutputKind, PartlySigned, ReadError, UnsignedTx};
 use bitcoin::{
     Amount as Sats, Psbt, ScriptBuf, Sequence, Witness,
@@ -18,7 +18,7 @@ struct Case {
     psbt: Psbt,
 }
 
-fn case(shape: Shape) -> Case {
+fn case(shape: ScriptType) -> Case {
     let wallet = TestWallet::new(Network::LITECOIN_REGTEST, shape, 2, 3);
     let unsigned = wallet.example();
     let signed = unsigned.psbt_with(&[wallet.sign(&unsigned, 1)]).unwrap();
@@ -100,34 +100,34 @@ fn another_transaction_is_refused_despite_valid_signatures() {
 
 #[test]
 fn an_unproven_amount_is_refused() {
-    let mut case = case(Shape::P2wsh);
+    let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo = None;
     case.refused("lacks the whole transaction");
-    let mut case = self::case(Shape::P2wsh);
+    let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].non_witness_utxo.as_mut().unwrap().output[1].value = Sats::from_sat(7);
     case.refused("another transaction or output");
-    let mut case = self::case(Shape::P2wsh);
+    let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(7);
     case.refused("another transaction or output");
     // Taproot signatures commit to the amount, so a wrong amount makes them invalid.
-    let mut case = self::case(Shape::P2tr);
+    let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[1].witness_utxo.as_mut().unwrap().value = Sats::from_sat(99_999);
     case.refused("no cosigner made");
 }
 
 #[test]
 fn signatures_must_cover_the_whole_transaction() {
-    let mut case = case(Shape::P2wsh);
+    let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].sighash_type = Some(EcdsaSighashType::None.into());
     case.refused("sighash");
-    let mut case = self::case(Shape::P2wsh);
+    let mut case = self::case(ScriptType::P2wsh);
     let signature = case.psbt.inputs[0].partial_sigs.values_mut().next().unwrap();
     signature.sighash_type = EcdsaSighashType::AllPlusAnyoneCanPay;
     case.refused_always("sighash");
-    let mut case = self::case(Shape::P2tr);
+    let mut case = self::case(ScriptType::P2tr);
     case.psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::Single));
     case.refused("sighash");
-    let mut case = self::case(Shape::P2tr);
+    let mut case = self::case(ScriptType::P2tr);
     let signature = case.psbt.inputs[0].tap_script_sigs.values_mut().next().unwrap();
     signature.sighash_type = TapSighashType::All;
     case.refused_always("sighash");
@@ -176,10 +176,10 @@ fn fields_of_other_software_are_ignored() {
 
 #[test]
 fn a_script_that_differs_from_the_descriptor_is_refused() {
-    let mut case = case(Shape::P2wsh);
+    let mut case = case(ScriptType::P2wsh);
     case.psbt.inputs[0].redeem_script = Some(ScriptBuf::new());
     case.refused("another script");
-    let mut case = self::case(Shape::P2wsh);
+    let mut case = self::case(ScriptType::P2wsh);
     case.psbt.inputs[0].witness_script = Some(ScriptBuf::from_bytes(vec![0x51]));
     case.refused("another script");
 }

@@ -1,19 +1,19 @@
 //! Replacements and cancellations of a multisig wallet's payments. They spend the same UTXOs, so
 //! that only one of them can confirm.
 
-use super::{CHANGE, SHAPES, Shape, TestWallet, spending::consensus};
+use super::{CHANGE, SHAPES, ScriptType, TestWallet, spending::consensus};
 use crate::{
-    Family as _, Payment,
+    ChainFamily as _, Payment,
     bitcoin::{
-        Bid, BidError, Destination, Plan, SatPerKvb,
+        FeeBump, FeeBumpError, Destination, CoinSelection, SatPerKvb,
         multisig::{UnsignedTx, build, cancel, replace},
         tests::{intent, sats},
     },
 };
 use strongroom_domain::{Intent, Network};
 
-fn bid(rate: u64, cap: u64, replaced: Option<u64>) -> Bid {
-    Bid { rate: SatPerKvb(rate), cap: sats(cap), replaced: replaced.map(sats) }
+fn bid(rate: u64, cap: u64, replaced: Option<u64>) -> FeeBump {
+    FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: replaced.map(sats) }
 }
 
 /// Checks that two cosigners can sign the transaction, that the chain takes it, and that nodes relay
@@ -57,7 +57,7 @@ fn a_replacement_takes_more_from_the_change_and_nothing_else() {
         assert_eq!(spends_change.fee().unwrap(), sats(41_000));
         check_signing(&wallet, &spends_change);
         let over = replace(bid(5_000, 1_001, Some(1_000))).unwrap_err();
-        assert!(matches!(over, BidError::OverCap { .. }), "{over}");
+        assert!(matches!(over, FeeBumpError::OverCap { .. }), "{over}");
     }
 }
 
@@ -81,7 +81,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
         let total = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>();
         let intent = intent(wallet.chain.network, to, total, u128::MAX);
         let intent = Intent { includes_fee: true, ..intent };
-        let plan = Plan { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
+        let plan = CoinSelection { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
         let build_with_proofs = |previous: bool| {
             build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
                 wallet.previous.get(coin.txid.as_str()).filter(|_| previous).cloned()
@@ -100,6 +100,6 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
             check_signing(&wallet, unsigned);
         }
         check_exclusion(&first, &replacement);
-        assert_eq!(build_with_proofs(false).is_err(), shape == Shape::P2wsh);
+        assert_eq!(build_with_proofs(false).is_err(), shape == ScriptType::P2wsh);
     }
 }

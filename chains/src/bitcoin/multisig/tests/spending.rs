@@ -1,12 +1,12 @@
 //! Verifies signed transactions with Bitcoin Core's script interpreter. For Taproot it needs all
 //! spent outputs.
 
-use super::{CHANGE, SHAPES, Shape, TestWallet};
+use super::{CHANGE, SHAPES, ScriptType, TestWallet};
 use crate::{
-    Messages as _,
+    MessageScheme as _,
     bitcoin::{
-        Bitcoin, Destination, Plan,
-        multisig::{Output, OutputKind, Partial, UnsignedTx, build},
+        Bitcoin, Destination, CoinSelection,
+        multisig::{Output, OutputKind, PartialSignatures, UnsignedTx, build},
         tests::{intent, sats},
     },
 };
@@ -120,7 +120,7 @@ fn each_input_may_have_signatures_of_different_cosigners() {
         let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
         let unsigned = wallet.example();
         let parts = wallet.sign_all(&unsigned);
-        let read = |partials: &[Partial]| -> Transaction {
+        let read = |partials: &[PartialSignatures]| -> Transaction {
             encode::deserialize(unsigned.combine(partials).unwrap().raw.as_slice()).unwrap()
         };
         let mut mixed = read(&parts[..2]);
@@ -168,8 +168,8 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
             let real = signed.weight().to_wu() - (bare - inputs * 4 * 41) - 2;
             let reckoned = wallet.descriptor.input_weight().0 * inputs;
             let spare = match shape {
-                Shape::P2wsh => inputs * u64::try_from(threshold).unwrap() * 2,
-                Shape::P2tr => 0,
+                ScriptType::P2wsh => inputs * u64::try_from(threshold).unwrap() * 2,
+                ScriptType::P2tr => 0,
             };
             assert!(real <= reckoned && reckoned - real <= spare, "{real} {reckoned} {shape:?}");
         }
@@ -179,7 +179,7 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
 /// Pays the whole wallet, less the fee, to one destination.
 fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
     let paid = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 1_000;
-    let plan = Plan { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
+    let plan = CoinSelection { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
     let to = Destination::P2wpkh([9; 20]).address(wallet.chain).unwrap();
     let intent = intent(wallet.chain.network, to, paid, u128::MAX);
     build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
@@ -190,7 +190,7 @@ fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildEr
 /// The sender of a deposit determines how long the transaction is that creates the UTXO.
 #[test]
 fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
-    let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, Shape::P2wsh, 7, 10);
+    let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, ScriptType::P2wsh, 7, 10);
     wallet.coins.clear();
     for index in 0..5 {
         wallet.fund_from(AddressPath { branch: Branch::Deposit, index }, 100_000, 99_000);
@@ -204,7 +204,7 @@ fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
 
 #[test]
 fn the_largest_taproot_sweep_fits_into_the_log() {
-    let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, Shape::P2tr, 7, 10);
+    let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, ScriptType::P2tr, 7, 10);
     wallet.coins.clear();
     for index in 0..250 {
         wallet.fund(AddressPath { branch: Branch::Deposit, index }, 100_000);

@@ -1,6 +1,6 @@
 //! Compares results with the vectors of the BIPs (`chains/tests/vectors/SOURCES.md`).
 
-use super::{super::script::scripts, Shape};
+use super::{super::script::scripts, ScriptType};
 use crate::bitcoin::multisig::{Descriptor, KeyExpression};
 use bitcoin::{
     ScriptBuf,
@@ -21,21 +21,21 @@ fn bip_67_sorts_keys() {
         "02fe6f0a5a297eb38c391581c4413e084773ea23954d93f7753db7dc0adc188b2f",
     ];
     let script = "522102fe6f0a5a297eb38c391581c4413e084773ea23954d93f7753db7dc0adc188b2f2102ff12471208c14bd580709cb2358d98975247d8765f92bc25eab3b2763ed605f852ae";
-    assert_eq!(scripts(Shape::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
+    assert_eq!(scripts(ScriptType::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
     let list = [
         "02632b12f4ac5b1d1b72b2a3b508c19172de44f6f46bcee50ba33f3f9291e47ed0",
         "027735a29bae7780a9755fae7a1c4374c656ac6a69ea9f3697fda61bb99a4f3e77",
         "02e2cc6bd5f45edd43bebe7cb9b675f0ce9ed3efe613b177588290ad188d11b404",
     ];
     let script = "522102632b12f4ac5b1d1b72b2a3b508c19172de44f6f46bcee50ba33f3f9291e47ed021027735a29bae7780a9755fae7a1c4374c656ac6a69ea9f3697fda61bb99a4f3e772102e2cc6bd5f45edd43bebe7cb9b675f0ce9ed3efe613b177588290ad188d11b40453ae";
-    assert_eq!(scripts(Shape::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
+    assert_eq!(scripts(ScriptType::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
     let list = [
         "022df8750480ad5b26950b25c7ba79d3e37d75f640f8e5d9bcd5b150a0f85014da",
         "03e3818b65bcc73a7d64064106a859cc1a5a728c4345ff0b641209fba0d90de6e9",
         "021f2f6e1e50cb6a953935c3601284925decd3fd21bc445712576873fb8c6ebc18",
     ];
     let script = "5221021f2f6e1e50cb6a953935c3601284925decd3fd21bc445712576873fb8c6ebc1821022df8750480ad5b26950b25c7ba79d3e37d75f640f8e5d9bcd5b150a0f85014da2103e3818b65bcc73a7d64064106a859cc1a5a728c4345ff0b641209fba0d90de6e953ae";
-    assert_eq!(scripts(Shape::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
+    assert_eq!(scripts(ScriptType::P2wsh, 2, keys(&list)).unwrap().script.to_hex_string(), script);
 }
 
 /// The two extended keys of the `sortedmulti` vectors, which derive children at `/*` and `/0/0/*`.
@@ -59,7 +59,7 @@ fn bip_383_sorts_derived_keys() {
     .enumerate()
     {
         let keys = vec![below(FIRST, &index.to_string()), below(SECOND, &format!("0/0/{index}"))];
-        assert_eq!(scripts(Shape::P2wsh, 2, keys).unwrap().script.to_hex_string(), *script);
+        assert_eq!(scripts(ScriptType::P2wsh, 2, keys).unwrap().script.to_hex_string(), *script);
     }
 }
 
@@ -98,12 +98,12 @@ fn bip_387_makes_tapscripts_without_a_key_path() {
     .enumerate()
     {
         let keys = three(index.try_into().unwrap());
-        assert_eq!(scripts(Shape::P2tr, 2, keys).unwrap().output.to_hex_string(), *script);
+        assert_eq!(scripts(ScriptType::P2tr, 2, keys).unwrap().output.to_hex_string(), *script);
     }
     // The vector with two keys, one of them fixed. Its private keys belong to FIRST and SECOND.
     let keys = vec![FIRST.parse::<Xpub>().unwrap().public_key, below(SECOND, "0")];
     let script = "51202eea93581594a43c0c8423b70dc112e5651df63984d108d4fc8ccd3b63b4eafa";
-    assert_eq!(scripts(Shape::P2tr, 2, keys).unwrap().output, ScriptBuf::from_hex(script).unwrap());
+    assert_eq!(scripts(ScriptType::P2tr, 2, keys).unwrap().output, ScriptBuf::from_hex(script).unwrap());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::pkcs11::keys::decode_point;
-use strongroom_chains::TokenPublic;
+use strongroom_chains::DevicePublicKey;
 
 #[test]
 fn every_kind_of_key_signs_and_is_found_after_a_restart() {
@@ -116,7 +116,7 @@ fn an_imported_key_is_never_used() {
         .as_bytes()
         .try_into()
         .unwrap();
-        let key = TokenKey { id: ID, public: TokenPublic::Secp256k1(point) };
+        let key = TokenKey { id: ID, public: DevicePublicKey::Secp256k1(point) };
         let refusal = token.sign(&key, &[1; 32]);
         assert!(matches!(refusal, Err(TokenError::KeyUnfit { .. })), "{refusal:?}");
     });
@@ -128,7 +128,7 @@ fn only_a_der_octet_string_around_a_point_is_a_public_key() {
     let point: [u8; 33] = point.unwrap().try_into().unwrap();
     let der = [[0x04, 33].as_slice(), &point].concat();
     let read = |der: &[u8]| decode_point(KeyKind::Secp256k1, der);
-    assert_eq!(read(&der), Some(TokenPublic::Secp256k1(point)));
+    assert_eq!(read(&der), Some(DevicePublicKey::Secp256k1(point)));
     let longer = [der.as_slice(), &[0]].concat();
     for wrong in [&point[..], &der[..34], &longer, &[0x04], &[], &[0x04, 0]] {
         assert_eq!(read(wrong), None);
@@ -142,6 +142,6 @@ fn only_a_der_octet_string_around_a_point_is_a_public_key() {
          4fe342e2fe1a7f9b8ee7eb4a7c0f9e162bce33576b315ececbb6406837bf51f5",
     );
     let uncompressed = uncompressed.unwrap();
-    assert!(matches!(decode_point(KeyKind::P256, &uncompressed), Some(TokenPublic::P256(_))));
+    assert!(matches!(decode_point(KeyKind::P256, &uncompressed), Some(DevicePublicKey::P256(_))));
     assert_eq!(decode_point(KeyKind::Secp256k1, &uncompressed), None);
 }

@@ -33,7 +33,7 @@ use chacha20poly1305::{
     KeyInit, XChaCha20Poly1305, XNonce,
     aead::{Aead, Payload},
 };
-use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultKek};
+use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
 use strongroom_secrets::{Existing, KeySource, Sealer, Secret};
 use strongroom_vault::{Vault, VaultConfig};
 use vault::TestVault;
@@ -88,7 +88,7 @@ fn compare(home: &Path) {
     let held = |client: Vault| {
         KeySource::External(Arc::new(VaultKek::new(Arc::new(client), "kek".to_owned())))
     };
-    let config = TokenConfig {
+    let config = HsmConfig {
         module: "/usr/lib/softhsm/libsofthsm2.so".into(),
         label: "strongroom".to_owned(),
         serial: None,

@@ -1,5 +1,5 @@
-//! Measures signatures and key generation through `Token` against bare PKCS#11 calls, with one
-//! session and with eight. `Token` adds a check of the key's attributes, low s, and verification.
+//! Measures signatures and key generation through `HsmToken` against bare PKCS#11 calls, with one
+//! session and with eight. `HsmToken` adds a check of the key's attributes, low s, and verification.
 //! Prints ratios of wall time and of processor time, because ratios differ less between machines
 //! than times.
 //!
@@ -17,8 +17,8 @@ use cryptoki::{
     session::{Session, UserType},
     types::AuthPin,
 };
-use strongroom_keystore::TokenConfig;
-use strongroom_keystore::pkcs11::{KeyKind, Token, TokenError};
+use strongroom_keystore::HsmConfig;
+use strongroom_keystore::pkcs11::{KeyKind, HsmToken, HsmError};
 use uuid::Uuid;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
@@ -166,8 +166,8 @@ fn compare() -> Outcome<()> {
     Ok(())
 }
 
-fn open(home: &Path, sessions: u32) -> Outcome<Token> {
-    let config = TokenConfig {
+fn open(home: &Path, sessions: u32) -> Outcome<HsmToken> {
+    let config = HsmConfig {
         module: MODULE.into(),
         label: "strongroom".into(),
         serial: None,
@@ -176,17 +176,17 @@ fn open(home: &Path, sessions: u32) -> Outcome<Token> {
         keep_alive_s: 30.try_into()?,
         sessions: NonZeroUsize::new(usize::try_from(sessions)?).ok_or("no sessions")?,
     };
-    let token = Token::without_login(config, home.join("refused-pin"))?;
+    let token = HsmToken::without_login(config, home.join("refused-pin"))?;
     token.probe()?;
     Ok(token)
 }
 
-/// Signs through `Token` on this many threads.
+/// Signs through `HsmToken` on this many threads.
 fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
     let token = open(home, threads)?;
     // The key stays in the token for the next rounds, and `bare` uses it too.
     let key = match token.generate(KeyKind::Secp256k1, ID, "bench") {
-        Err(TokenError::KeyExists { .. }) => token.public_key(KeyKind::Secp256k1, ID)?,
+        Err(HsmError::KeyExists { .. }) => token.public_key(KeyKind::Secp256k1, ID)?,
         made => made?,
     };
     let sign = |number: u32| token.prove(&key, &digest(number)).map(drop);

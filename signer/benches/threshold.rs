@@ -21,7 +21,7 @@ use strongroom_signer::{
     dkls::Dkls23,
     sealing::{MessageContext, SealingKey},
     threshold::{
-        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Output, Received, Round, RoundError,
+        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
         RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol as _,
     },
 };
@@ -33,7 +33,7 @@ const SIZES: [(u16, u16); 4] = [(2, 3), (3, 5), (5, 7), (7, 10)];
 const DIGEST: [u8; 32] = [7; 32];
 
 type Shares = BTreeMap<u16, Arc<dyn KeyShare>>;
-type Started = BTreeMap<u16, (Box<dyn Round>, Output)>;
+type Started = BTreeMap<u16, (Box<dyn Round>, RoundOutput)>;
 
 fn main() -> Outcome<()> {
     let wanted = env::args().find(|argument| argument.contains("-of-"));
@@ -124,7 +124,7 @@ fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
             let silent = round.expected_senders().broadcasts.is_empty();
             let private_messages = &messages.remove(&id).unwrap_or_default();
             let broadcasts = if silent { &nothing } else { &broadcasts };
-            match round.finish(&Received { broadcasts, private_messages })? {
+            match round.finish(&RoundInput { broadcasts, private_messages })? {
                 RoundOutcome::Continue(round, output) => {
                     waiting.insert(id, round);
                     sent.insert(id, output);

@@ -11,7 +11,7 @@ use strongroom_domain::{
 
 /// An attempt that was approved, and whose transaction does exactly what was approved. Only
 /// [`check`] creates this type.
-pub struct Checked {
+pub struct CheckedAttempt {
     pub transfer: TransferId,
     /// The members if it is a batch's, also for a cancellation. That frees their money, so it must exclude whatever else
     /// may have paid them.
@@ -39,7 +39,7 @@ pub fn check(
     authorised: &SignableAttempt<'_>,
     me: SignerId,
     now: Timestamp,
-) -> Result<Checked, Refusal> {
+) -> Result<CheckedAttempt, Refusal> {
     let attempt = authorised.attempt();
     if !attempt.signers.contains(&me) {
         return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
@@ -47,7 +47,7 @@ pub fn check(
     let chains::CheckedTx { sign, exclusion } =
         chains::check(&TransferContext::from(authorised), now)?;
     let request = &authorised.attempts().request;
-    Ok(Checked {
+    Ok(CheckedAttempt {
         transfer: authorised.intent().transfer,
         members: request.payouts().iter().map(|payout| payout.transfer).collect(),
         attempt: attempt.attempt,
@@ -63,7 +63,7 @@ pub fn check(
     })
 }
 
-impl Checked {
+impl CheckedAttempt {
     /// Adds the key's signatures to the transaction, and verifies each one.
     pub fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, TransactionError> {
         let sender = Sender { network: self.network, key: &self.active, from: self.from };

@@ -7,7 +7,7 @@ use std::{
 
 use crate::Failure;
 use serde::Deserialize;
-use strongroom_keystore::{KeyStores, KeyStoresError, Sealing, TokenConfig, VaultConfig};
+use strongroom_keystore::{KeyStores, KeyStoresError, Sealing, HsmConfig, VaultConfig};
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -18,7 +18,7 @@ pub struct Config {
     pub data: PathBuf,
     /// The key that encrypts the signer's files.
     pub sealing: Sealing,
-    pub token: Option<TokenConfig>,
+    pub token: Option<HsmConfig>,
     /// The only address that a signer connects to.
     pub vault: Option<VaultConfig>,
 }

@@ -12,7 +12,7 @@ use crate::follower::SKEW_S;
 /// The newest cosignature of each witness. All of them are for roots of this signer's own log, so
 /// those of different checkpoints count together.
 #[derive(Default)]
-pub struct Coverage {
+pub struct WitnessProgress {
     newest: BTreeMap<KeyName, Cosignature>,
 }
 
@@ -26,7 +26,7 @@ struct Cosignature {
     at: u64,
 }
 
-impl Coverage {
+impl WitnessProgress {
     /// Remembers who cosigned the first `size` entries.
     pub fn note(&mut self, size: u64, cosigners: &[Cosigner], now: Timestamp) {
         for cosigner in cosigners {

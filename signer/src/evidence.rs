@@ -16,7 +16,7 @@ use strongroom_domain::{
 
 /// For each kind of order: the position of the entry that it relies on.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Evidence {
+pub struct RequiredPositions {
     /// For each open transfer: its last attempt or other change.
     transfers: BTreeMap<TransferId, u64>,
     ceremonies: BTreeMap<KeyId, Ceremony>,
@@ -42,7 +42,7 @@ struct Ceremony {
     dealt: u64,
 }
 
-impl Evidence {
+impl RequiredPositions {
     /// Reads an event of a verified entry. `state` is the one after it.
     pub fn note(&mut self, recorded: RecordedEvent<'_>, state: &State) {
         let position = recorded.head.position.get();

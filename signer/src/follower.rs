@@ -23,13 +23,13 @@ use strongroom_eventlog::{
 };
 use thiserror::Error;
 
-pub use crate::pinned::Pinned;
+pub use crate::pinned::TrustAnchor;
 
 use crate::{
     Failure,
-    arrivals::{Arrival, Arrivals, KnownArrivals, Mark},
-    coverage::Coverage,
-    evidence::Evidence,
+    arrivals::{Arrival, Arrivals, KnownArrivals, ArrivalMark},
+    coverage::WitnessProgress,
+    evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
     pinned::{check_founding, check_resumption},
     roots::Roots,
@@ -76,24 +76,24 @@ pub struct JournalState {
 
 /// What follows from the log's entries so far. A snapshot contains exactly this.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Replayed {
+pub struct ReplayedState {
     audited: VerifiedState,
-    evidence: Evidence,
+    evidence: RequiredPositions,
     arrivals: Arrivals,
 }
 
 /// The verified copy of the log, and the state that results from it.
 pub struct Follower {
     copy: LogCopy,
-    replayed: Replayed,
+    replayed: ReplayedState,
     /// The last entry in the newest snapshot. The next start applies only the entries after it.
     snapshot_end: Position,
     roots: Roots,
     /// The newest cosignature of each witness.
-    coverage: Coverage,
+    coverage: WitnessProgress,
     /// The resumption that this signer's operator accepted.
     resumed: Option<LogResumed>,
-    pinned: Pinned,
+    pinned: TrustAnchor,
     unwritten_bytes: usize,
     /// Why this signer doesn't follow the log any more.
     halted: Option<String>,
@@ -106,9 +106,9 @@ impl Follower {
     pub fn open(
         path: &Path,
         journal: JournalState,
-        pinned: Pinned,
+        pinned: TrustAnchor,
         now: Timestamp,
-        snapshot: Option<Replayed>,
+        snapshot: Option<ReplayedState>,
     ) -> Result<Self, FollowError> {
         if let Some(snapshot) = snapshot {
             match Self::replay_copy(path, journal.clone(), pinned.clone(), now, snapshot) {
@@ -118,7 +118,7 @@ impl Follower {
                 opened => return opened,
             }
         }
-        Self::replay_copy(path, journal, pinned, now, Replayed::default())
+        Self::replay_copy(path, journal, pinned, now, ReplayedState::default())
     }
 
     /// Reads the whole copy, and applies the entries that `replayed` doesn't include.
@@ -133,9 +133,9 @@ impl Follower {
     fn replay_copy(
         path: &Path,
         journal: JournalState,
-        pinned: Pinned,
+        pinned: TrustAnchor,
         now: Timestamp,
-        mut replayed: Replayed,
+        mut replayed: ReplayedState,
     ) -> Result<Self, FollowError> {
         let JournalState { acknowledged, cosigned, resumed, arrivals } = journal;
         // Waiting times can count from an entry's arrival. The journal's times are loaded first, because
@@ -191,7 +191,7 @@ impl Follower {
             replayed,
             snapshot_end: snapshot_head.position,
             roots,
-            coverage: Coverage::default(),
+            coverage: WitnessProgress::default(),
             resumed,
             pinned,
             unwritten_bytes: 0,
@@ -200,7 +200,7 @@ impl Follower {
     }
 
     /// The state that a snapshot must contain. Fails after an entry has broken a rule.
-    pub fn replayed(&self) -> Result<&Replayed, FollowError> {
+    pub fn replayed(&self) -> Result<&ReplayedState, FollowError> {
         self.check_running()?;
         Ok(&self.replayed)
     }
@@ -215,7 +215,7 @@ impl Follower {
         self.snapshot_end = self.head().position;
     }
 
-    pub const fn pinned(&self) -> &Pinned {
+    pub const fn pinned(&self) -> &TrustAnchor {
         &self.pinned
     }
 
@@ -325,7 +325,7 @@ impl Follower {
     /// Notes that most witnesses had cosigned the entries up to the mark's position by its time.
     /// That proves that they existed then, so their waiting times count from then, even if they arrived
     /// here later. Returns whether the start of any waiting time moved.
-    pub fn prove(&mut self, mark: Mark) -> bool {
+    pub fn prove(&mut self, mark: ArrivalMark) -> bool {
         self.replayed.arrivals.prove(mark)
     }
 
@@ -344,7 +344,7 @@ impl Follower {
     }
 
     /// The entries that each order relies on.
-    pub const fn evidence(&self) -> &Evidence {
+    pub const fn evidence(&self) -> &RequiredPositions {
         &self.replayed.evidence
     }
 
@@ -437,7 +437,7 @@ enum Trust {
     Content,
 }
 
-impl Replayed {
+impl ReplayedState {
     /// Applies an entry, if it is valid.
     fn apply(
         &mut self,
@@ -467,7 +467,7 @@ impl Replayed {
 /// Calls `visit` with each accepted entry, for history that the state doesn't keep.
 pub fn read_copy(
     directory: &Path,
-    pinned: &Pinned,
+    pinned: &TrustAnchor,
     mut visit: impl FnMut(&RecordedEntry),
 ) -> Result<VerifiedState, Failure> {
     let path = directory.join("log.jsonl");

@@ -22,7 +22,7 @@ use strongroom_signer::{
     order::{Signer, SignerParts},
     resumption,
     transport::{Limits, PinnedServers, Server},
-    visit::seed::Source,
+    visit::seed::SeedSource,
 };
 use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
@@ -144,9 +144,9 @@ fn main() -> ExitCode {
 
 fn init(arguments: &Init) -> Result<(), Failure> {
     let source = match (arguments.restore, arguments.dice) {
-        (true, _) => Source::Steel,
-        (false, true) => Source::Dice,
-        (false, false) => Source::Machine,
+        (true, _) => SeedSource::Steel,
+        (false, true) => SeedSource::Dice,
+        (false, false) => SeedSource::Machine,
     };
     let enrolment =
         console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;

@@ -8,7 +8,7 @@ use strongroom_domain::{
 
 /// What a signer compares the log with.
 #[derive(Clone, Debug)]
-pub struct Pinned {
+pub struct TrustAnchor {
     /// The leaf of entry 1.
     pub genesis: Digest,
     pub signer: SignerId,
@@ -20,7 +20,7 @@ pub struct Pinned {
 
 /// Checks that entry 1 is the pinned one, and that the charter lists this signer only with its own
 /// keys.
-pub(crate) fn check_founding(recorded: &RecordedEntry, pinned: &Pinned) -> Result<(), Refusal> {
+pub(crate) fn check_founding(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
         return check_enrolment(recorded, pinned);
     }
@@ -40,7 +40,7 @@ pub(crate) fn check_founding(recorded: &RecordedEntry, pinned: &Pinned) -> Resul
 }
 
 /// Checks an entry that adds this signer later.
-fn check_enrolment(recorded: &RecordedEntry, pinned: &Pinned) -> Result<(), Refusal> {
+fn check_enrolment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     for (_, event) in &recorded.events {
         if let Event::Charter(CharterEvent::SignersChanged(changed)) = event
             && let SignerChange::Enrol(enrolment) = &changed.change
@@ -52,7 +52,7 @@ fn check_enrolment(recorded: &RecordedEntry, pinned: &Pinned) -> Result<(), Refu
     Ok(())
 }
 
-fn check_own_keys(enrolment: &Enrolment, pinned: &Pinned) -> Result<(), Refusal> {
+fn check_own_keys(enrolment: &Enrolment, pinned: &TrustAnchor) -> Result<(), Refusal> {
     // An offline signer cosigns nothing, so the charter lists no such key for it.
     let cosigns = enrolment.witness_key().is_none_or(|key| key.as_slice() == pinned.witness_key);
     if enrolment.identity_key.as_slice() == pinned.identity_key && cosigns {

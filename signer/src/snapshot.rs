@@ -8,7 +8,7 @@ use strongroom_secrets::Sealer;
 
 use crate::{
     Failure,
-    follower::{Follower, Pinned, Replayed},
+    follower::{Follower, TrustAnchor, ReplayedState},
 };
 
 const FILE: &str = "snapshot";
@@ -17,12 +17,12 @@ const FILE: &str = "snapshot";
 const MAX_MISSING_ENTRIES: u64 = 100_000;
 
 /// Binds a snapshot to the signer and to the log that it follows.
-fn context(pinned: &Pinned) -> String {
+fn context(pinned: &TrustAnchor) -> String {
     format!("signer:{}/log:{}", pinned.signer, pinned.genesis)
 }
 
 /// `None` if there is no snapshot that this build of this signer wrote.
-pub fn read(directory: &Path, sealer: &Sealer, pinned: &Pinned) -> Option<Replayed> {
+pub fn read(directory: &Path, sealer: &Sealer, pinned: &TrustAnchor) -> Option<ReplayedState> {
     let snapshot = sealer.read_snapshot(&directory.join(FILE), &context(pinned), |content| {
         serde_json::from_reader(content).map_err(io::Error::from)
     });

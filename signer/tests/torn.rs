@@ -17,7 +17,7 @@ use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
     consumption::Consumptions,
-    follower::{FollowError, Follower, JournalState, Pinned, Replayed},
+    follower::{FollowError, Follower, JournalState, TrustAnchor, ReplayedState},
     journal::{Journal, JournalError},
     log_copy::LogCopyError,
 };
@@ -70,12 +70,12 @@ impl Life {
     }
 
     /// The identity of the first signer in the charter.
-    fn pinned(&self) -> Pinned {
+    fn pinned(&self) -> TrustAnchor {
         let payload = self.copy.split(|byte| *byte == b'\n').nth(1).unwrap();
         let command = Payload::parse(payload).unwrap().elements()[0];
         let Command::Found(founded) = serde_json::from_slice(command).unwrap() else { panic!() };
         let me = founded.charter.signers[0].clone();
-        Pinned {
+        TrustAnchor {
             genesis: self.ends[0].1.leaf,
             signer: me.id,
             identity_key: me.identity_key.array().unwrap(),
@@ -91,7 +91,7 @@ impl Life {
 
     fn follow_from(
         &self,
-        snapshot: Option<Replayed>,
+        snapshot: Option<ReplayedState>,
         bytes: &[u8],
         acknowledged: Head,
     ) -> Result<Follower, FollowError> {

@@ -40,7 +40,7 @@ use strongroom_long_log::{Size, Workload, live_a_year, write};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
-    follower::{Follower, JournalState, Pinned},
+    follower::{Follower, JournalState, TrustAnchor},
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
@@ -237,7 +237,7 @@ async fn compare(mut ledgers: [Ledger; 2]) {
 fn follow(export: &Path, home: &Path) {
     let head = fs::read_to_string(export.with_extension("head")).unwrap();
     let journal = JournalState { acknowledged: head.parse().unwrap(), ..JournalState::default() };
-    let pinned = Pinned {
+    let pinned = TrustAnchor {
         genesis: genesis_of(export),
         // No signer of this log, so its keys aren't compared.
         signer: SignerId(Uuid::nil()),

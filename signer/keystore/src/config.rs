@@ -70,7 +70,7 @@ fn is_name(name: &str) -> bool {
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TokenConfig {
+pub struct HsmConfig {
     /// The vendor's PKCS#11 library.
     pub module: PathBuf,
     pub label: String,

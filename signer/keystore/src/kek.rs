@@ -1,5 +1,5 @@
 //! Key-encryption keys outside of a program's files: AES-256 keys in a token, or keys of Vault's
-//! transit engine. [`TokenKek`] and [`VaultKek`] never create one, because old files don't open with
+//! transit engine. [`HsmKek`] and [`VaultKek`] never create one, because old files don't open with
 //! a new key. [`TokenKeys`] and [`VaultKeys`] create and destroy them, for the compliance server, which
 //! makes old backups unreadable in this way.
 
@@ -9,22 +9,22 @@ use sha2::{Digest, Sha256};
 use strongroom_secrets::{DisposableKeys, KekKind, KeyEncryption, Secret, WrapError};
 use strongroom_vault::{Vault, VaultError};
 
-use crate::pkcs11::{TimedToken, TokenError, WrappingKey};
+use crate::pkcs11::{TimedHsm, HsmError, WrappingKey};
 
 /// A wrapping key in the token. It is searched by its label at the first use.
-pub struct TokenKek {
-    token: TimedToken,
+pub struct HsmKek {
+    token: TimedHsm,
     label: String,
     wrapping_key: OnceLock<WrappingKey>,
 }
 
-impl TokenKek {
+impl HsmKek {
     /// Doesn't use the token yet, because it may be unavailable.
-    pub fn new(token: TimedToken, label: String) -> Self {
+    pub fn new(token: TimedHsm, label: String) -> Self {
         Self { token, label, wrapping_key: OnceLock::new() }
     }
 
-    fn key(&self) -> Result<WrappingKey, TokenError> {
+    fn key(&self) -> Result<WrappingKey, HsmError> {
         if let Some(key) = self.wrapping_key.get() {
             return Ok(key.clone());
         }
@@ -34,7 +34,7 @@ impl TokenKek {
     }
 }
 
-impl KeyEncryption for TokenKek {
+impl KeyEncryption for HsmKek {
     fn kind(&self) -> KekKind {
         KekKind::Token
     }
@@ -116,19 +116,19 @@ impl KeyEncryption for VaultKek {
 
 /// Keys in the token whose labels begin with `prefix`.
 pub(crate) struct TokenKeys {
-    pub(crate) token: TimedToken,
+    pub(crate) token: TimedHsm,
     pub(crate) prefix: String,
 }
 
 impl DisposableKeys for TokenKeys {
     fn key(&self, name: &str) -> Arc<dyn KeyEncryption> {
-        Arc::new(TokenKek::new(self.token.clone(), full_name(&self.prefix, name)))
+        Arc::new(HsmKek::new(self.token.clone(), full_name(&self.prefix, name)))
     }
 
     fn create(&self, name: &str) -> Result<(), WrapError> {
         let label = full_name(&self.prefix, name);
         match self.token.run(move |token| token.create_wrapping_key(&label)) {
-            Ok(_) | Err(TokenError::WrappingKeyExists { .. }) => Ok(()),
+            Ok(_) | Err(HsmError::WrappingKeyExists { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
@@ -184,9 +184,9 @@ fn name_id(parts: &[&[u8]]) -> [u8; 8] {
     digest.first_chunk::<8>().copied().unwrap_or_default()
 }
 
-impl From<TokenError> for WrapError {
-    fn from(error: TokenError) -> Self {
-        use TokenError::{KeyUnfit, SealedByOther, Unopened};
+impl From<HsmError> for WrapError {
+    fn from(error: HsmError) -> Self {
+        use HsmError::{KeyUnfit, SealedByOther, Unopened};
         if matches!(error, Unopened { .. } | SealedByOther { .. } | KeyUnfit { .. }) {
             return Self::Refused(error.to_string());
         }

@@ -29,16 +29,16 @@
 //! # Where to start
 //!
 //! - [`KeyStores`]: opens the token and the Vault that the configuration names.
-//! - [`Sealing`], [`TokenConfig`] and [`VaultConfig`]: that configuration.
+//! - [`Sealing`], [`HsmConfig`] and [`VaultConfig`]: that configuration.
 //! - [`pkcs11`]: transaction keys in a token.
-//! - [`TokenKek`] and [`VaultKek`]: keys that encrypt other keys.
+//! - [`HsmKek`] and [`VaultKek`]: keys that encrypt other keys.
 
 mod config;
 mod kek;
 pub mod pkcs11;
 mod stores;
 
-pub use config::{Sealing, TokenConfig};
-pub use kek::{TokenKek, VaultKek};
+pub use config::{Sealing, HsmConfig};
+pub use kek::{HsmKek, VaultKek};
 pub use stores::{KeyStores, KeyStoresError};
 pub use strongroom_vault::VaultConfig;

@@ -9,9 +9,9 @@ use strongroom_vault::{Vault, VaultConfig, VaultError};
 use thiserror::Error;
 
 use crate::{
-    Sealing, TokenConfig, TokenKek, VaultKek,
+    Sealing, HsmConfig, HsmKek, VaultKek,
     kek::{TokenKeys, VaultKeys},
-    pkcs11::{TimedToken, Token, TokenError},
+    pkcs11::{TimedHsm, HsmToken, HsmError},
 };
 
 #[derive(Debug, Error)]
@@ -19,7 +19,7 @@ pub enum KeyStoresError {
     #[error(transparent)]
     Passphrase(#[from] SecretFileError),
     #[error(transparent)]
-    Token(#[from] TokenError),
+    Token(#[from] HsmError),
     #[error(transparent)]
     Vault(#[from] VaultError),
     #[error("[sealing] names a key in {0}, but the configuration doesn't say where that is")]
@@ -29,7 +29,7 @@ pub enum KeyStoresError {
 /// The token and the Vault that hold keys for this program.
 #[derive(Clone, Default)]
 pub struct KeyStores {
-    pub token: Option<TimedToken>,
+    pub token: Option<TimedHsm>,
     pub vault: Option<Arc<Vault>>,
 }
 
@@ -38,7 +38,7 @@ impl KeyStores {
     /// each use tries again.
     pub fn open(
         data: &Path,
-        token: Option<&TokenConfig>,
+        token: Option<&HsmConfig>,
         vault: Option<&VaultConfig>,
     ) -> Result<Self, KeyStoresError> {
         let token = token.map(|token| open_token(data, token)).transpose()?;
@@ -52,7 +52,7 @@ impl KeyStores {
             Sealing::Passphrase(file) => KeySource::Passphrase(Arc::new(read_secret(file)?)),
             Sealing::Token(label) => {
                 let token = self.token.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
-                KeySource::External(Arc::new(TokenKek::new(token, label.clone())))
+                KeySource::External(Arc::new(HsmKek::new(token, label.clone())))
             }
             Sealing::Vault(name) => {
                 let vault = self.vault.clone().ok_or(KeyStoresError::Nowhere("a Vault"))?;
@@ -78,13 +78,13 @@ impl KeyStores {
     }
 }
 
-fn open_token(data: &Path, config: &TokenConfig) -> Result<TimedToken, KeyStoresError> {
-    let token = Arc::new(Token::without_login(config.clone(), data.join("refused-pin"))?);
+fn open_token(data: &Path, config: &HsmConfig) -> Result<TimedHsm, KeyStoresError> {
+    let token = Arc::new(HsmToken::without_login(config.clone(), data.join("refused-pin"))?);
     let timeout = Duration::from_secs(config.timeout_s.get());
     let keep_alive = Duration::from_secs(config.keep_alive_s.get());
-    let token = TimedToken::new(token, timeout, keep_alive);
+    let token = TimedHsm::new(token, timeout, keep_alive);
     // Only logged: a signer whose token's library hangs can still be a witness.
-    if let Err(problem) = token.run(Token::probe) {
+    if let Err(problem) = token.run(HsmToken::probe) {
         tracing::error!(%problem, "the token can't be used yet");
     }
     Ok(token)

@@ -20,7 +20,7 @@ pub(super) fn is_prompt(dated: Timestamp, arrived_by: Timestamp) -> bool {
 /// A line of the journal, which says that all entries up to a position had arrived by a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Mark {
+pub struct ArrivalMark {
     pub position: u64,
     /// The time at which this signer had read the entries, or witnesses had cosigned them.
     pub arrived_by: Timestamp,
@@ -28,10 +28,10 @@ pub struct Mark {
 
 /// The time by which each marked entry, and all before it, had arrived.
 #[derive(Default)]
-pub(super) struct Marks(BTreeMap<u64, Timestamp>);
+pub(super) struct ArrivalMarks(BTreeMap<u64, Timestamp>);
 
-impl Marks {
-    pub(super) fn new(marks: impl IntoIterator<Item = Mark>) -> Self {
+impl ArrivalMarks {
+    pub(super) fn new(marks: impl IntoIterator<Item = ArrivalMark>) -> Self {
         let mut times: BTreeMap<u64, Timestamp> = BTreeMap::new();
         for mark in marks {
             let time = times.entry(mark.position).or_insert(mark.arrived_by);

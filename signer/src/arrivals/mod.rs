@@ -27,8 +27,8 @@ use strongroom_domain::{
     usage::{self, LateRequests, SeenAt},
 };
 
-pub use marks::Mark;
-use marks::{Marks, WaitingTime, is_prompt};
+pub use marks::ArrivalMark;
+use marks::{ArrivalMarks, WaitingTime, is_prompt};
 
 /// The decision that starts a waiting time. The names are stored in the journal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub struct Arrival {
 #[derive(Clone, Default, Debug)]
 pub struct KnownArrivals {
     pub arrivals: Vec<Arrival>,
-    pub marks: Vec<Mark>,
+    pub marks: Vec<ArrivalMark>,
     /// The newest time in the journal. Far ahead if this signer's clock ever was.
     pub latest: Timestamp,
 }
@@ -93,7 +93,7 @@ pub struct Arrivals {
     starts: BTreeMap<WaitStart, Timestamp>,
     /// The journal's marks, while the log copy is being read.
     #[serde(skip)]
-    marks: Marks,
+    marks: ArrivalMarks,
     /// The newest time in the journal, while the log copy is being read.
     #[serde(skip)]
     latest: Timestamp,
@@ -123,7 +123,7 @@ impl Arrivals {
     #[must_use]
     pub fn recall(mut self, journal: KnownArrivals) -> Self {
         let KnownArrivals { arrivals, marks, latest } = journal;
-        let marks = Marks::new(marks);
+        let marks = ArrivalMarks::new(marks);
         self.confirm_arrivals(|position| marks.arrived_by(position));
         let starts =
             arrivals.into_iter().map(|arrival| (arrival.start, arrival.starts_at)).collect();
@@ -133,7 +133,7 @@ impl Arrivals {
     /// Called after the log copy was read. Later entries arrive when they are received.
     pub fn opened(&mut self) {
         self.starts.clear();
-        self.marks = Marks::default();
+        self.marks = ArrivalMarks::default();
         self.latest = Timestamp::default();
     }
 
@@ -310,7 +310,7 @@ impl Arrivals {
     /// Notes that most witnesses had cosigned the entries up to the mark's position by its time.
     /// So an entry that this signer got much later may not be late. Returns whether this changes any
     /// waiting time.
-    pub fn prove(&mut self, mark: Mark) -> bool {
+    pub fn prove(&mut self, mark: ArrivalMark) -> bool {
         self.confirm_arrivals(|position| (position <= mark.position).then_some(mark.arrived_by))
     }
 

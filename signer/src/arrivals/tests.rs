@@ -75,8 +75,8 @@ fn a_wait_continues_after_a_restart() {
 
 #[test]
 fn a_mark_covers_all_entries_before_it() {
-    let mark = |position, seconds| Mark { position, arrived_by: at(seconds) };
-    let marks = Marks::new([mark(5, 100), mark(9, 900), mark(9, 950), mark(20, 700)]);
+    let mark = |position, seconds| ArrivalMark { position, arrived_by: at(seconds) };
+    let marks = ArrivalMarks::new([mark(5, 100), mark(9, 900), mark(9, 950), mark(20, 700)]);
     for (position, seconds) in [(1, 100), (5, 100), (6, 700), (9, 700), (10, 700), (20, 700)] {
         assert_eq!(marks.arrived_by(position), Some(at(seconds)), "{position}");
     }
@@ -91,7 +91,7 @@ fn a_mark_covers_all_entries_before_it() {
 fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     let mut arrivals = Arrivals::default();
     start_wait(&mut arrivals, PAYMENT_WAIT, 90_000);
-    let mark = |position, seconds| Mark { position, arrived_by: at(seconds) };
+    let mark = |position, seconds| ArrivalMark { position, arrived_by: at(seconds) };
     assert!(!arrivals.prove(mark(6, 10)), "the mark covers only earlier entries");
     assert!(!arrivals.prove(mark(7, 90_001)), "the signer had read the entry earlier");
     assert!(arrivals.prove(mark(7, 5_000)));
@@ -125,7 +125,7 @@ fn a_late_destination_cools_off_from_its_arrival() {
     assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));
     assert_eq!(cooled(&arrivals, &other, 5_000), Ok(()));
-    assert!(arrivals.prove(Mark { position: 7, arrived_by: at(30) }));
+    assert!(arrivals.prove(ArrivalMark { position: 7, arrived_by: at(30) }));
     assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "its date is good enough then");
 }
 
@@ -150,7 +150,7 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
         let start = WaitStart::Transfer(TransferId(Uuid::from_u128(number)));
         Arrival { start, starts_at: at(0) }
     });
-    let marks = (0..10_000).map(|position| Mark { position, arrived_by: at(position) });
+    let marks = (0..10_000).map(|position| ArrivalMark { position, arrived_by: at(position) });
     let arrivals = arrivals.collect();
     let marks = marks.collect();
     let journal = KnownArrivals { arrivals, marks, ..KnownArrivals::default() };
@@ -177,8 +177,8 @@ fn the_journals_encoding_does_not_change() {
         assert_eq!(text, golden);
         assert_eq!(serde_json::from_str::<Arrival>(&text).unwrap(), arrival);
     }
-    let mark = Mark { position: 7, arrived_by: at(0) };
+    let mark = ArrivalMark { position: 7, arrived_by: at(0) };
     let golden = r#"{"position":7,"arrived_by":"2026-11-18T11:06:40.000000Z"}"#;
     assert_eq!(serde_json::to_string(&mark).unwrap(), golden);
-    assert_eq!(serde_json::from_str::<Mark>(golden).unwrap(), mark);
+    assert_eq!(serde_json::from_str::<ArrivalMark>(golden).unwrap(), mark);
 }

@@ -10,7 +10,7 @@ mod overlap;
 mod pieces;
 
 pub use overlap::ShardOverlap;
-pub use pieces::{BackupError, Pieces, Split, check, rebuild, split};
+pub use pieces::{BackupError, BackupShards, Split, check, rebuild, split};
 
 #[cfg(test)]
 mod tests;

@@ -23,7 +23,7 @@ use strongroom_secrets::{
 const MAX_OFFICERS: u16 = 10;
 
 /// The pieces that officers typed, by their number, which starts at 1.
-pub type Pieces = BTreeMap<u16, SecretText>;
+pub type BackupShards = BTreeMap<u16, SecretText>;
 
 pub struct Split {
     /// In the order of the officers' numbers.
@@ -104,7 +104,7 @@ pub fn check(
 pub fn rebuild(
     protocol: Protocol,
     commitment: &[Bytes],
-    pieces: &Pieces,
+    pieces: &BackupShards,
 ) -> Result<Secret, BackupError> {
     match curve(protocol)? {
         Curve::Secp256k1 => rebuild_on::<Secp256K1Sha256TR>(commitment, pieces),
@@ -193,7 +193,7 @@ fn check_piece<C: Ciphersuite>(
 
 fn rebuild_on<C: Ciphersuite>(
     commitment: &[Bytes],
-    pieces: &Pieces,
+    pieces: &BackupShards,
 ) -> Result<Secret, BackupError> {
     let needed = commitment.len();
     let mut packages = Vec::new();

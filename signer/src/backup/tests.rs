@@ -22,7 +22,7 @@ fn scalar(bytes: [u8; 32]) -> Secret {
     Secret::new(bytes.to_vec())
 }
 
-fn typed(split: &Split, who: &[u16]) -> Pieces {
+fn typed(split: &Split, who: &[u16]) -> BackupShards {
     let piece = |number: &u16| (*number, split.pieces[usize::from(*number) - 1].to_text());
     who.iter().map(piece).collect()
 }

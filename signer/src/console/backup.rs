@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{Existing, hd::Words, write_durably};
 use strongroom_signer::{
-    backup::{Pieces, ShardOverlap, Split, rebuild, split},
+    backup::{BackupShards, ShardOverlap, Split, rebuild, split},
     threshold::KeyShare,
 };
 
@@ -164,7 +164,7 @@ fn check_pieces(
     threshold: u16,
 ) -> Result<(), Failure> {
     let first = (1..=threshold).zip(&split.pieces).map(|(number, piece)| (number, piece.to_text()));
-    let pieces: Pieces = first.collect();
+    let pieces: BackupShards = first.collect();
     let restored = rebuild(active.plan.protocol, &split.commitment, &pieces)?;
     let public = split.commitment.first().map(Bytes::as_slice);
     if restored == share.signing_share() && public == Some(share.verifying_share().as_slice()) {

@@ -8,7 +8,7 @@ use strongroom_domain::{
     key::{BackedUp, Protocol},
 };
 use strongroom_secrets::SecretText;
-use strongroom_signer::backup::{Pieces, check};
+use strongroom_signer::backup::{BackupShards, check};
 use zeroize::Zeroizing;
 
 use crate::Failure;
@@ -53,9 +53,9 @@ pub(super) fn line() -> Result<Option<Zeroizing<String>>, Failure> {
 
 /// Reads pieces until there are enough, and checks each one. A wrong piece can be typed again at a
 /// terminal, but ends the command if the input is a pipe.
-pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<Pieces, Failure> {
+pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, Failure> {
     let needed = usize::from(backup.threshold);
-    let mut pieces = Pieces::new();
+    let mut pieces = BackupShards::new();
     while pieces.len() < needed {
         let _screen = SecondScreen::open()?;
         let mut out = stdout();
@@ -101,7 +101,7 @@ fn piece(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, Secr
 }
 
 /// The officers of these pieces.
-pub(super) fn officers(backup: &BackedUp, pieces: &Pieces) -> Vec<PersonId> {
+pub(super) fn officers(backup: &BackedUp, pieces: &BackupShards) -> Vec<PersonId> {
     let numbered = (1_u16..).zip(&backup.officers);
     numbered.filter(|(number, _)| pieces.contains_key(number)).map(|(_, id)| *id).collect()
 }

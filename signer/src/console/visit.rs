@@ -10,7 +10,7 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{PersonId, Timestamp, policy::Label, signer::Visited};
-use strongroom_keystore::{KeyStores, TokenConfig};
+use strongroom_keystore::{KeyStores, HsmConfig};
 use strongroom_secrets::{Hidden, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     identity::{Enrolment, Identity},
@@ -22,7 +22,7 @@ use strongroom_signer::{
         medium,
         network::interfaces_up,
         screen::Screen,
-        seed::{self, Source},
+        seed::{self, SeedSource},
     },
 };
 use strongroom_transport::{
@@ -84,7 +84,7 @@ pub(crate) fn init(
     data: &Path,
     name: &str,
     custodians: &[PersonId],
-    source: Source,
+    source: SeedSource,
 ) -> Result<Enrolment, Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
@@ -220,7 +220,7 @@ fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Fai
     let genesis = pinned_genesis(data)?;
     let (identity, sealer) = Identity::open(data, passphrase)?;
     let token = match &arguments.token {
-        Some(path) => Some(toml::from_str::<TokenConfig>(&std::fs::read_to_string(path)?)?),
+        Some(path) => Some(toml::from_str::<HsmConfig>(&std::fs::read_to_string(path)?)?),
         None => None,
     };
     let KeyStores { token, vault } = KeyStores::open(data, token.as_ref(), None)?;

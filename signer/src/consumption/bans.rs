@@ -5,13 +5,13 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{KeyId, Refusal, ErrorCode, SignerId};
 
-use super::{Consumptions, Record};
+use super::{Consumptions, JournalRecord};
 use crate::journal::JournalError;
 
 /// A holder that this signer doesn't sign with until the key has new shares.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Banned {
+pub struct BannedParticipant {
     pub key: KeyId,
     /// The epoch of the shares.
     pub epoch: u32,
@@ -20,9 +20,9 @@ pub struct Banned {
 
 impl Consumptions {
     /// Bans a holder. Other orders see the ban at once, and it is on disk when this returns.
-    pub fn ban(&self, banned: Banned) -> Result<(), JournalError> {
+    pub fn ban(&self, banned: BannedParticipant) -> Result<(), JournalError> {
         self.lock().banned.insert(banned);
-        self.journal.append_durable(&[Record::Banned(banned)])
+        self.journal.append_durable(&[JournalRecord::Banned(banned)])
     }
 
     /// Fails if one of the holders is banned for these shares.
@@ -34,7 +34,7 @@ impl Consumptions {
     ) -> Result<(), Refusal> {
         let remembered = self.lock();
         let is_banned = |holder: &&SignerId| {
-            remembered.banned.contains(&Banned { key, epoch, holder: **holder })
+            remembered.banned.contains(&BannedParticipant { key, epoch, holder: **holder })
         };
         match holders.into_iter().find(is_banned) {
             None => Ok(()),

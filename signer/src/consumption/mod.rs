@@ -22,17 +22,17 @@ use strongroom_domain::{
 };
 
 use crate::{
-    arrivals::{Arrival, KnownArrivals, Mark},
+    arrivals::{Arrival, KnownArrivals, ArrivalMark},
     journal::{Journal, JournalError},
 };
 
-pub use bans::Banned;
+pub use bans::BannedParticipant;
 pub use visits::FinishedVisit;
 
 /// A line of the journal. The names are stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Record {
+pub enum JournalRecord {
     /// The log was verified up to this entry, and the copy is on disk.
     Verified(Head),
     /// This attempt may have been signed.
@@ -40,16 +40,16 @@ pub enum Record {
     /// The signer promised not to sign a payment of this transfer. It still signs a cancellation.
     Abstained(TransferId),
     /// This checkpoint may have been cosigned.
-    Cosigned(Cosigned),
+    Cosigned(CosignedTree),
     /// A quorum decided that the log continues from an earlier entry. Verified and cosigned entries
     /// after it are given up. Consumed attempts and abstentions stay.
     Resumed(LogResumed),
     /// When an entry that starts a waiting time arrived.
     Arrived(Arrival),
     /// A holder cheated. This signer doesn't use these shares with it any more.
-    Banned(Banned),
+    Banned(BannedParticipant),
     /// When entries had arrived at the latest. Written before the head that it is about.
-    Marked(Mark),
+    Marked(ArrivalMark),
     /// Custodians visited this offline signer, and may have taken its answers.
     Visited(FinishedVisit),
     /// The server's signature for an entry that is on disk.
@@ -59,7 +59,7 @@ pub enum Record {
 /// A Merkle tree that this signer cosigned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Cosigned {
+pub struct CosignedTree {
     /// The log's name.
     pub origin: String,
     pub size: u64,
@@ -100,7 +100,7 @@ impl Consumed {
 pub struct Consumptions {
     journal: Journal,
     remembered: Mutex<Remembered>,
-    cosigned: Mutex<Option<Cosigned>>,
+    cosigned: Mutex<Option<CosignedTree>>,
     resumed: Option<LogResumed>,
     known_arrivals: KnownArrivals,
     reading: Mutex<Reading>,
@@ -123,7 +123,7 @@ struct Reading {
     /// The last entry that needs a mark.
     newest: u64,
     /// The last mark that was written.
-    marked: Option<Mark>,
+    marked: Option<ArrivalMark>,
     /// The server's newest signature for a verified entry.
     signed_head: Option<SignedHead>,
     /// The entry of the last signature that was written.
@@ -136,7 +136,7 @@ struct Remembered {
     by_transfer: BTreeMap<TransferId, Vec<Kept>>,
     /// Transfers for which only a cancellation may be signed.
     abstained: BTreeSet<TransferId>,
-    banned: BTreeSet<Banned>,
+    banned: BTreeSet<BannedParticipant>,
     /// The oldest visit comes first.
     visits: Vec<FinishedVisit>,
     /// The last verified entry. The log copy on disk must reach it.
@@ -198,7 +198,7 @@ impl Remembered {
 impl Consumptions {
     /// Reads the journal.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
-        let opened = Journal::open::<Record>(path)?;
+        let opened = Journal::open::<JournalRecord>(path)?;
         if let Some(cut) = opened.cut {
             tracing::warn!(
                 bytes = cut.bytes,
@@ -213,12 +213,12 @@ impl Consumptions {
         for record in opened.records {
             known_arrivals.latest = known_arrivals.latest.max(time_of(&record));
             match record {
-                Record::Verified(head) => remembered.acknowledge(head),
-                Record::Cosigned(tree) => cosigned = Some(tree),
-                Record::SignedHead(signed) => signed_head = Some(signed),
-                Record::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
-                Record::Marked(mark) => known_arrivals.marks.push(mark),
-                Record::Resumed(certificate) => {
+                JournalRecord::Verified(head) => remembered.acknowledge(head),
+                JournalRecord::Cosigned(tree) => cosigned = Some(tree),
+                JournalRecord::SignedHead(signed) => signed_head = Some(signed),
+                JournalRecord::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
+                JournalRecord::Marked(mark) => known_arrivals.marks.push(mark),
+                JournalRecord::Resumed(certificate) => {
                     let from = certificate.resumption.from;
                     // Other entries will follow this one, so what is known about the later ones is void.
                     // Arrivals don't say where their entries are. Without them, waiting times only get longer.
@@ -229,10 +229,10 @@ impl Consumptions {
                     signed_head = None;
                     resumed = Some(certificate);
                 }
-                Record::Banned(banned) => drop(remembered.banned.insert(banned)),
-                Record::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
-                Record::Visited(visit) => remembered.visits.push(visit),
-                Record::Consumed(consumed) => remembered.keep(consumed, true),
+                JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
+                JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
+                JournalRecord::Visited(visit) => remembered.visits.push(visit),
+                JournalRecord::Consumed(consumed) => remembered.keep(consumed, true),
             }
         }
         let remembered = Mutex::new(remembered);
@@ -256,7 +256,7 @@ impl Consumptions {
     }
 
     /// The fewest records from which [`Self::open`] reads the same.
-    fn records(&self) -> Vec<Record> {
+    fn records(&self) -> Vec<JournalRecord> {
         let remembered = self.lock();
         // A batch's record names its members, so they need none of their own.
         let consumed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
@@ -264,17 +264,17 @@ impl Consumptions {
             own.map(|kept| Consumed::clone(&kept.consumed))
         });
         // The resumption comes first, because it takes back what earlier records say.
-        let resumed = self.resumed.iter().cloned().map(Record::Resumed);
+        let resumed = self.resumed.iter().cloned().map(JournalRecord::Resumed);
         resumed
-            .chain(remembered.banned.iter().copied().map(Record::Banned))
-            .chain(remembered.abstained.iter().copied().map(Record::Abstained))
-            .chain(remembered.visits.iter().cloned().map(Record::Visited))
-            .chain(consumed.map(Record::Consumed))
-            .chain(self.known_arrivals.arrivals.iter().copied().map(Record::Arrived))
-            .chain(self.known_arrivals.marks.iter().copied().map(Record::Marked))
-            .chain(self.cosigned().clone().map(Record::Cosigned))
-            .chain(self.signed_head().map(Record::SignedHead))
-            .chain([Record::Verified(remembered.acknowledged)])
+            .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
+            .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
+            .chain(remembered.visits.iter().cloned().map(JournalRecord::Visited))
+            .chain(consumed.map(JournalRecord::Consumed))
+            .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
+            .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
+            .chain(self.cosigned().clone().map(JournalRecord::Cosigned))
+            .chain(self.signed_head().map(JournalRecord::SignedHead))
+            .chain([JournalRecord::Verified(remembered.acknowledged)])
             .collect()
     }
 
@@ -303,18 +303,18 @@ impl Consumptions {
 
     /// Records that witnesses had cosigned these entries by then. If it is lost in a crash, waiting
     /// times get longer.
-    pub fn record_mark(&self, mark: Mark) -> Result<(), JournalError> {
-        self.journal.append_durable(&[Record::Marked(mark)])
+    pub fn record_mark(&self, mark: ArrivalMark) -> Result<(), JournalError> {
+        self.journal.append_durable(&[JournalRecord::Marked(mark)])
     }
 
     /// Returns a mark if one is due, the server's signature if it is new, and then the verified head.
     /// With `is_last` the signer is being
     /// closed, so its last entries get a mark at once.
-    fn head_records(&self, head: Head, is_last: bool) -> Vec<Record> {
+    fn head_records(&self, head: Head, is_last: bool) -> Vec<JournalRecord> {
         let mut reading = self.reading();
         let mark =
-            reading.at.map(|read_at| Mark { position: head.position.get(), arrived_by: read_at });
-        let is_due = |mark: &Mark| {
+            reading.at.map(|read_at| ArrivalMark { position: head.position.get(), arrived_by: read_at });
+        let is_due = |mark: &ArrivalMark| {
             reading.marked.is_none_or(|last| {
                 // A clock that was set back also needs a new mark.
                 let set_back = mark.arrived_by < last.arrived_by;
@@ -331,16 +331,16 @@ impl Consumptions {
         };
         let mark = mark.filter(is_due);
         reading.marked = mark.or(reading.marked);
-        let mut records = mark.map(Record::Marked).into_iter().collect::<Vec<_>>();
+        let mut records = mark.map(JournalRecord::Marked).into_iter().collect::<Vec<_>>();
         // A later entry may not be on disk. After a crash this signer would demand an entry that it can't deliver.
         if let Some(signed) = reading.signed_head.clone()
             && signed.head.position <= head.position
             && reading.written_signed_head != Some(signed.head)
         {
             reading.written_signed_head = Some(signed.head);
-            records.push(Record::SignedHead(signed));
+            records.push(JournalRecord::SignedHead(signed));
         }
-        records.push(Record::Verified(head));
+        records.push(JournalRecord::Verified(head));
         records
     }
 
@@ -350,7 +350,7 @@ impl Consumptions {
         if arrivals.is_empty() {
             return Ok(());
         }
-        let records: Vec<_> = arrivals.into_iter().map(Record::Arrived).collect();
+        let records: Vec<_> = arrivals.into_iter().map(JournalRecord::Arrived).collect();
         self.journal.append_durable(&records)
     }
 
@@ -405,7 +405,7 @@ impl Consumptions {
             return Ok(());
         }
         let mut records = self.head_records(head, false);
-        records.push(Record::Consumed(consumed.clone()));
+        records.push(JournalRecord::Consumed(consumed.clone()));
         self.journal.append_durable(&records)?;
         let mut remembered = self.lock();
         remembered.acknowledge(head);
@@ -420,7 +420,7 @@ impl Consumptions {
     }
 
     /// The last cosigned checkpoint. While the caller holds the lock, nobody else can cosign.
-    pub fn cosigned(&self) -> MutexGuard<'_, Option<Cosigned>> {
+    pub fn cosigned(&self) -> MutexGuard<'_, Option<CosignedTree>> {
         // The value only changes after the journal was written, so a poisoned lock is still usable.
         self.cosigned.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -429,8 +429,8 @@ impl Consumptions {
     /// `head` is the last verified entry.
     pub fn cosign(
         &self,
-        last: &mut MutexGuard<'_, Option<Cosigned>>,
-        cosigned: Cosigned,
+        last: &mut MutexGuard<'_, Option<CosignedTree>>,
+        cosigned: CosignedTree,
         head: Head,
     ) -> Result<(), JournalError> {
         // A repeated order must not fill the disk.
@@ -438,7 +438,7 @@ impl Consumptions {
             return Ok(());
         }
         let mut records = self.head_records(head, false);
-        records.push(Record::Cosigned(cosigned.clone()));
+        records.push(JournalRecord::Cosigned(cosigned.clone()));
         self.journal.append_durable(&records)?;
         self.lock().acknowledge(head);
         **last = Some(cosigned);
@@ -453,7 +453,7 @@ impl Consumptions {
     /// Records on disk that the log continues from an earlier entry. The caller has checked the
     /// certificate. Afterwards it must truncate the log copy and open everything again.
     pub fn resume(self, certificate: &LogResumed) -> Result<(), JournalError> {
-        self.journal.append_durable(&[Record::Resumed(certificate.clone())])
+        self.journal.append_durable(&[JournalRecord::Resumed(certificate.clone())])
     }
 
     /// Records how far the log was verified.
@@ -475,7 +475,7 @@ impl Consumptions {
             // Inserted before it is on disk, so that parallel orders see it.
             remembered.abstained.insert(transfer);
         }
-        self.journal.append_durable(&[Record::Abstained(transfer)])?;
+        self.journal.append_durable(&[JournalRecord::Abstained(transfer)])?;
         Ok(())
     }
 
@@ -513,18 +513,18 @@ impl Consumptions {
 }
 
 /// When the record was written, at the earliest.
-const fn time_of(record: &Record) -> Timestamp {
+const fn time_of(record: &JournalRecord) -> Timestamp {
     match record {
-        Record::Arrived(arrival) => arrival.starts_at,
-        Record::Marked(mark) => mark.arrived_by,
-        Record::Visited(visit) => visit.at,
-        Record::Verified(_)
-        | Record::Consumed(_)
-        | Record::Abstained(_)
-        | Record::Cosigned(_)
-        | Record::Resumed(_)
-        | Record::SignedHead(_)
-        | Record::Banned(_) => Timestamp::EPOCH,
+        JournalRecord::Arrived(arrival) => arrival.starts_at,
+        JournalRecord::Marked(mark) => mark.arrived_by,
+        JournalRecord::Visited(visit) => visit.at,
+        JournalRecord::Verified(_)
+        | JournalRecord::Consumed(_)
+        | JournalRecord::Abstained(_)
+        | JournalRecord::Cosigned(_)
+        | JournalRecord::Resumed(_)
+        | JournalRecord::SignedHead(_)
+        | JournalRecord::Banned(_) => Timestamp::EPOCH,
     }
 }
 

@@ -7,8 +7,8 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-use super::{Banned, Consumed, Consumptions, Cosigned, FinishedVisit, Mark, Record};
-use crate::{journal::Journal, visit::changes::Rules};
+use super::{BannedParticipant, Consumed, Consumptions, CosignedTree, FinishedVisit, ArrivalMark, JournalRecord};
+use crate::{journal::Journal, visit::changes::ApprovalRules};
 
 fn head(position: u64) -> Head {
     let leaf = Digest([u8::try_from(position).unwrap(); 32]);
@@ -141,10 +141,10 @@ fn a_repeated_consumption_is_not_written_again() {
     consumptions.make_durable(second).unwrap();
     drop(first);
     drop(consumptions);
-    let records = Journal::open::<Record>(&path).unwrap().records;
+    let records = Journal::open::<JournalRecord>(&path).unwrap().records;
     let count_of = |transfer: u128| {
         let id = TransferId(Uuid::from_u128(transfer));
-        records.iter().filter(|r| matches!(r, Record::Consumed(c) if c.transfer == id)).count()
+        records.iter().filter(|r| matches!(r, JournalRecord::Consumed(c) if c.transfer == id)).count()
     };
     assert_eq!((count_of(1), count_of(2)), (2, 1));
 }
@@ -159,9 +159,9 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
         consume(&consumptions, &attempt(1, 1, 7, 10), position);
     }
     consumptions.abstain(given_up).unwrap();
-    let banned = Banned { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
+    let banned = BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
     consumptions.ban(banned).unwrap();
-    let cosigned = Cosigned { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
+    let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
     consumptions.cosign(&mut consumptions.cosigned(), cosigned.clone(), head(51)).unwrap();
     consumptions.forget([paid, given_up]);
     drop(consumptions);
@@ -185,7 +185,7 @@ fn a_compacted_journal_still_has_every_visit() {
     let consumptions = open(&path);
     let visits = [1_u8, 2].map(|number| {
         let signature = Bytes(vec![number; 64]);
-        let rules = Rules::default();
+        let rules = ApprovalRules::default();
         FinishedVisit { number: number.into(), at: NOW, signature, rules }
     });
     for visit in &visits {
@@ -209,7 +209,7 @@ fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
     let consumptions = open(&path);
     let ago = |position, days: u64| {
         let time = Timestamp::from_micros(NOW.micros() - days * 86_400_000_000);
-        Mark { position, arrived_by: time }
+        ArrivalMark { position, arrived_by: time }
     };
     let marks = [ago(10, 300), ago(20, 200), ago(30, 100), ago(40, 90), ago(50, 1)];
     for mark in marks {
@@ -271,7 +271,7 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     let holders = [other, cheat];
     let consumptions = Consumptions::open(&path).unwrap();
     assert_eq!(consumptions.require_unbanned(key, 1, &holders), Ok(()));
-    consumptions.ban(Banned { key, epoch: 1, holder: cheat }).unwrap();
+    consumptions.ban(BannedParticipant { key, epoch: 1, holder: cheat }).unwrap();
     drop(consumptions);
     // The process is killed before the server hears of the ban.
     let consumptions = Consumptions::open(&path).unwrap();

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Bytes, Timestamp};
 
-use super::{Consumptions, Record};
-use crate::{journal::JournalError, visit::changes::Rules};
+use super::{Consumptions, JournalRecord};
+use crate::{journal::JournalError, visit::changes::ApprovalRules};
 
 /// A visit whose answers may have left the machine.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -16,13 +16,13 @@ pub struct FinishedVisit {
     /// This signer's signature of the answers.
     pub signature: Bytes,
     /// The policy and approvers at this visit. The next visit shows what has changed since.
-    pub rules: Rules,
+    pub rules: ApprovalRules,
 }
 
 impl Consumptions {
     /// Records a visit. Call it before the answers are shown.
     pub fn finish_visit(&self, visit: FinishedVisit) -> Result<(), JournalError> {
-        self.journal.append_durable(&[Record::Visited(visit.clone())])?;
+        self.journal.append_durable(&[JournalRecord::Visited(visit.clone())])?;
         self.lock().visits.push(visit);
         Ok(())
     }

@@ -49,7 +49,7 @@ use super::{
     },
 };
 use crate::threshold::{
-    ByParticipant, CeremonyInput, CeremonyPlan, ExpectedSenders, Output, Received, Round,
+    ByParticipant, CeremonyInput, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round,
     RoundError, RoundOutcome,
 };
 
@@ -130,7 +130,7 @@ impl DklsCeremony {
     pub(super) fn start(
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         let starting_share = StartingShare::of(input, plan)?;
         let fragments = Zeroizing::new(match &starting_share {
             StartingShare::New => dkg::phase1::<Secp256k1>(&session_data(plan, Vec::new())?),
@@ -155,7 +155,7 @@ impl DklsCeremony {
         let broadcast = contribution.to_vec();
         let stage = Stage::Offered(Zeroizing::new(fragment_of(plan.own_id)?));
         let round = Self { plan: plan.clone(), starting_share, sent: broadcast.clone(), stage };
-        Ok((Box::new(round), Output { broadcast, private_messages }))
+        Ok((Box::new(round), RoundOutput { broadcast, private_messages }))
     }
 
     fn me(&self) -> u16 {
@@ -174,11 +174,11 @@ impl DklsCeremony {
     ) -> RoundOutcome {
         self.sent.clone_from(&broadcast);
         self.stage = stage;
-        RoundOutcome::Continue(Box::new(self), Output { broadcast, private_messages })
+        RoundOutcome::Continue(Box::new(self), RoundOutput { broadcast, private_messages })
     }
 
     /// The session's id. All holders contribute to it, so nobody can choose it.
-    fn session(&self, received: &Received<'_>) -> Result<Vec<u8>, RoundError> {
+    fn session(&self, received: &RoundInput<'_>) -> Result<Vec<u8>, RoundError> {
         let mut hash = Sha256::new_with_prefix(DOMAIN);
         hash.update(self.plan.id);
         hash.update(self.plan.threshold.to_be_bytes());
@@ -195,7 +195,7 @@ impl DklsCeremony {
     fn commit(
         mut self,
         own_fragment: &Scalar,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
     ) -> Result<RoundOutcome, RoundError> {
         let session = self.session(received)?;
         let mut fragments = Zeroizing::new(vec![*own_fragment]);
@@ -254,7 +254,7 @@ impl DklsCeremony {
     fn open(
         self,
         mut kept: Committed,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
     ) -> Result<RoundOutcome, RoundError> {
         let commitments = commitments(received, kept.chain.is_some())?;
         // Kept until round 3, in which each sender must open what it committed to here.
@@ -311,7 +311,7 @@ impl DklsCeremony {
     fn finish_ceremony(
         self,
         kept: &Opened,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
     ) -> Result<RoundOutcome, RoundError> {
         let opened = openings(&kept.commitments, received)?;
         let mut messages = Vec::with_capacity(received.private_messages.len());
@@ -401,7 +401,7 @@ impl Round for DklsCeremony {
         ExpectedSenders { broadcasts, private_messages: self.plan.others() }
     }
 
-    fn finish(mut self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish(mut self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         if received.broadcasts.get(&self.me()) != Some(&self.sent) {
             return Err(RoundError::OwnMessageAltered);

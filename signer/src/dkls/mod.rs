@@ -24,7 +24,7 @@ use strongroom_secrets::Secret;
 
 use self::{ceremony::DklsCeremony, share::DklsShare, signing::Signing};
 use crate::threshold::{
-    CeremonyInput, CeremonyPlan, KeyShare, Output, Round, RoundError, ThresholdProtocol,
+    CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round, RoundError, ThresholdProtocol,
 };
 
 #[cfg(test)]
@@ -42,7 +42,7 @@ impl ThresholdProtocol for Dkls23 {
         &self,
         input: CeremonyInput<'_>,
         plan: &CeremonyPlan,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         DklsCeremony::start(&input, plan)
     }
 

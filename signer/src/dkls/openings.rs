@@ -14,7 +14,7 @@ use super::{
     public::index,
     wire::{ChainCodeOpening, Commitments, Openings, decode},
 };
-use crate::threshold::{ByParticipant, Received, RoundError};
+use crate::threshold::{ByParticipant, RoundInput, RoundError};
 
 /// The openings and commitments of all holders, as the library expects them.
 pub(super) struct AllOpenings {
@@ -26,7 +26,7 @@ pub(super) struct AllOpenings {
 
 /// Decodes the broadcasts of round 2. Only those for a new key commit to a part of the chain code.
 pub(super) fn commitments(
-    received: &Received<'_>,
+    received: &RoundInput<'_>,
     is_new_key: bool,
 ) -> Result<ByParticipant<Commitments>, RoundError> {
     let mut commitments = ByParticipant::<Commitments>::new();
@@ -48,7 +48,7 @@ pub(super) fn commitments(
 /// Fails if a holder opens a part of the chain code without a commitment, or the other way round.
 pub(super) fn openings(
     commitments: &ByParticipant<Commitments>,
-    received: &Received<'_>,
+    received: &RoundInput<'_>,
 ) -> Result<AllOpenings, RoundError> {
     let mut all_openings = AllOpenings {
         proofs: Vec::new(),

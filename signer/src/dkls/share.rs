@@ -15,7 +15,7 @@ use super::{
     public::{DklsPublic, compressed, index},
     wire::{decode, encode_secret},
 };
-use crate::threshold::{KeyShare, Output, Round, RoundError, SigningSession};
+use crate::threshold::{KeyShare, RoundOutput, Round, RoundError, SigningSession};
 
 /// A share with the key's public data. Its memory is wiped when it is dropped.
 pub(super) struct DklsShare {
@@ -143,7 +143,7 @@ impl KeyShare for DklsShare {
     fn start_signing(
         &self,
         session: &SigningSession,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         Signing::begin(self, session)
     }
 }

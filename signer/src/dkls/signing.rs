@@ -28,7 +28,7 @@ use super::{
     wire::{decode, encode_secret},
 };
 use crate::threshold::{
-    ByParticipant, ExpectedSenders, Output, Received, Round, RoundError, RoundOutcome,
+    ByParticipant, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
     SigningPayload, SigningSession,
 };
 
@@ -64,7 +64,7 @@ impl Signing {
     pub(super) fn begin(
         share: &DklsShare,
         session: &SigningSession,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         let SigningSession { id, signers, payloads, .. } = session;
         let me = share.holder();
         let public = share.public();
@@ -98,7 +98,7 @@ impl Signing {
             states.push((unique, kept));
             add(transmit, |message| &message.parties, &mut messages);
         }
-        let output = Output { broadcast: Vec::new(), private_messages: encode(&messages)? };
+        let output = RoundOutput { broadcast: Vec::new(), private_messages: encode(&messages)? };
         let round = Self { me, signers: signers.clone(), inputs, stage: Stage::Round1(states) };
         Ok((Box::new(round), output))
     }
@@ -110,7 +110,7 @@ impl Signing {
     /// Decodes what the other signers sent. Returns the messages of each input.
     fn decode_messages<T: Serialize + DeserializeOwned>(
         &self,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
         parties: impl Fn(&T) -> &PartiesMessage,
     ) -> Result<Vec<Vec<T>>, RoundError> {
         let mut by_input: Vec<Vec<T>> = self.inputs.iter().map(|_| Vec::new()).collect();
@@ -140,7 +140,7 @@ impl Signing {
     fn finish_round1(
         self,
         states: Vec<Round1State>,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
     ) -> Result<RoundOutcome, RoundError> {
         let received =
             self.decode_messages(received, |message: &TransmitPhase1to2| &message.parties)?;
@@ -154,7 +154,7 @@ impl Signing {
             next_states.push((unique, kept));
             add(transmit, |message| &message.parties, &mut messages);
         }
-        let output = Output { broadcast: Vec::new(), private_messages: encode(&messages)? };
+        let output = RoundOutput { broadcast: Vec::new(), private_messages: encode(&messages)? };
         let next = Self { stage: Stage::Round2(next_states), ..self };
         Ok(RoundOutcome::Continue(Box::new(next), output))
     }
@@ -164,7 +164,7 @@ impl Signing {
     fn finish_round2(
         self,
         states: Vec<Round2State>,
-        received: &Received<'_>,
+        received: &RoundInput<'_>,
     ) -> Result<RoundOutcome, RoundError> {
         let received = self
             .decode_messages(received, |message: &TransmitPhase2to3<Secp256k1>| &message.parties)?;
@@ -190,7 +190,7 @@ impl Round for Signing {
         ExpectedSenders { broadcasts: BTreeSet::new(), private_messages: self.others() }
     }
 
-    fn finish(mut self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish(mut self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         match std::mem::replace(&mut self.stage, Stage::Round2(Vec::new())) {
             Stage::Round1(states) => self.finish_round1(states, received),

@@ -26,7 +26,7 @@ use super::{
     },
 };
 use crate::threshold::{
-    ByParticipant, Received, RoundError, SigningPayload, SigningSession,
+    ByParticipant, RoundInput, RoundError, SigningPayload, SigningSession,
     tests::harness::{
         Change, Shares, Wire, change, generate, honest, run, session, sign, successes, two_of_three,
     },
@@ -434,7 +434,7 @@ proptest! {
         bytes[place] ^= flip;
         let (broadcasts, private_messages) =
             (ByParticipant::new(), [(2, Secret::new(bytes))].into());
-        let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         prop_assert!(waiting.finish(&received).is_err());
     }
 }

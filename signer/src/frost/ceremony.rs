@@ -19,7 +19,7 @@ use strongroom_secrets::Secret;
 
 use super::{FrostShare, Suite};
 use crate::threshold::{
-    ByParticipant, CeremonyPlan, ExpectedSenders, Output, Received, Round, RoundError, RoundOutcome,
+    ByParticipant, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
 };
 
 pub(super) enum Ceremony<C: Suite> {
@@ -41,7 +41,7 @@ fn blame<C: Suite>(plan: &CeremonyPlan, error: &frost_core::Error<C>) -> RoundEr
 }
 
 impl<C: Suite> Ceremony<C> {
-    pub(super) fn generate(plan: &CeremonyPlan) -> Result<(Box<dyn Round>, Output), RoundError> {
+    pub(super) fn generate(plan: &CeremonyPlan) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         plan.check_without_gaps()?;
         let count = plan.count();
         let (secret, package) =
@@ -53,7 +53,7 @@ impl<C: Suite> Ceremony<C> {
             secret: Box::new(secret),
             broadcast: broadcast.clone(),
         };
-        Ok((Box::new(round), Output { broadcast, private_messages: ByParticipant::new() }))
+        Ok((Box::new(round), RoundOutput { broadcast, private_messages: ByParticipant::new() }))
     }
 }
 
@@ -70,7 +70,7 @@ impl<C: Suite> Round for Ceremony<C> {
         }
     }
 
-    fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish(self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         match *self {
             Self::Round1 { plan, secret, broadcast } => {
@@ -100,7 +100,7 @@ impl<C: Suite> Round for Ceremony<C> {
 fn deal<C: Suite>(
     plan: CeremonyPlan,
     secret: round1::SecretPackage<C>,
-    received: &Received<'_>,
+    received: &RoundInput<'_>,
 ) -> Result<RoundOutcome, RoundError> {
     let mut packages = BTreeMap::new();
     for (sender, bytes) in received.broadcasts.iter().filter(|(sender, _)| **sender != plan.own_id)
@@ -118,5 +118,5 @@ fn deal<C: Suite>(
         private_messages.insert(receiver, Secret::new(bytes));
     }
     let next = Ceremony::Round2 { plan, secret: Box::new(secret), packages };
-    Ok(RoundOutcome::Continue(Box::new(next), Output { broadcast: Vec::new(), private_messages }))
+    Ok(RoundOutcome::Continue(Box::new(next), RoundOutput { broadcast: Vec::new(), private_messages }))
 }

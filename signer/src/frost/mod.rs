@@ -31,7 +31,7 @@ use strongroom_secrets::Secret;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use crate::threshold::{
-    CeremonyInput, CeremonyPlan, KeyShare, Output, Round, RoundError, SigningSession,
+    CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round, RoundError, SigningSession,
     ThresholdProtocol,
 };
 use ceremony::Ceremony;
@@ -88,7 +88,7 @@ impl<C: Suite> ThresholdProtocol for Frost<C> {
         &self,
         input: CeremonyInput<'_>,
         plan: &CeremonyPlan,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         let (public, own) = match input {
             CeremonyInput::NewKey => return Ceremony::<C>::generate(plan),
             CeremonyInput::Share(bytes) => {
@@ -248,7 +248,7 @@ impl<C: Suite> KeyShare for FrostShare<C> {
     fn start_signing(
         &self,
         session: &SigningSession,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         Signing::start(self, session)
     }
 }

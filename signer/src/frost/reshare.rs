@@ -41,7 +41,7 @@ use super::curve::{
 };
 use super::{FrostShare, Suite};
 use crate::threshold::{
-    ByParticipant, CeremonyPlan, ExpectedSenders, Output, Received, Round, RoundError, RoundOutcome,
+    ByParticipant, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
 };
 
 pub(super) struct Resharing<C: Ciphersuite> {
@@ -132,7 +132,7 @@ impl<C: Suite> Round for Resharing<C> {
         ExpectedSenders { broadcasts: self.plan.participants.clone(), private_messages }
     }
 
-    fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish(self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         let State::Round1 { broadcast, .. } = &self.state else {
             return self.finish_round2(received);
@@ -149,7 +149,7 @@ impl<C: Suite> Resharing<C> {
         mut plan: CeremonyPlan,
         public: PublicKeyPackage<C>,
         own: Option<KeyPackage<C>>,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         if plan.helpers.is_empty() {
             // A participant with a restored scalar has its whole share, so it takes part like all others.
             plan.joining = None;
@@ -205,7 +205,7 @@ impl<C: Suite> Resharing<C> {
         let state =
             State::Round1 { secret: Box::new(secret), broadcast: broadcast.clone(), own_delta };
         let round = Box::new(Self { plan, public, own, state });
-        Ok((round, Output { broadcast, private_messages }))
+        Ok((round, RoundOutput { broadcast, private_messages }))
     }
 
     /// Decodes and checks the broadcasts of round 1: refresh packages, and the helpers' commitments to deltas.
@@ -264,7 +264,7 @@ impl<C: Suite> Resharing<C> {
         }
     }
 
-    fn finish_round1(mut self, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish_round1(mut self, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         let (packages, deltas) = self.read_broadcasts(received.broadcasts)?;
         let State::Round1 { secret, own_delta, .. } = self.state else {
             return Err(RoundError::Invalid("round 1 is over"));
@@ -302,11 +302,11 @@ impl<C: Suite> Resharing<C> {
             private_messages.insert(receiver, Secret::new(encode_pair(&share, sigma)));
         }
         self.state = State::Round2 { secret: Box::new(secret), packages, deltas };
-        let output = Output { broadcast: Vec::new(), private_messages };
+        let output = RoundOutput { broadcast: Vec::new(), private_messages };
         Ok(RoundOutcome::Continue(Box::new(self), output))
     }
 
-    fn finish_round2(self, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish_round2(self, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         let State::Round2 { secret, packages, deltas } = self.state else {
             return Err(RoundError::Invalid("round 1 is not over"));
         };

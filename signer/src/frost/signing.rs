@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::{FrostShare, Suite, damaged};
 use crate::threshold::{
-    ByParticipant, ExpectedSenders, KeyShare as _, Output, Received, Round, RoundError,
+    ByParticipant, ExpectedSenders, KeyShare as _, RoundOutput, RoundInput, Round, RoundError,
     RoundOutcome, SigningPayload, SigningSession,
 };
 
@@ -73,7 +73,7 @@ impl<C: Suite> Signing<C> {
     pub(super) fn start(
         share: &FrostShare<C>,
         session: &SigningSession,
-    ) -> Result<(Box<dyn Round>, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         let threshold = *share.key_package.min_signers();
         session.check(share.participant(), threshold, &participants(&share.public))?;
         let mut secrets = Vec::new();
@@ -94,7 +94,7 @@ impl<C: Suite> Signing<C> {
             secrets,
             verifies_own_part: session.verifies_own_part,
         };
-        let output = Output { broadcast, private_messages: ByParticipant::new() };
+        let output = RoundOutput { broadcast, private_messages: ByParticipant::new() };
         Ok((Box::new(round), output))
     }
 }
@@ -104,7 +104,7 @@ impl<C: Suite> Round for Signing<C> {
         ExpectedSenders { broadcasts: self.signers.clone(), private_messages: BTreeSet::new() }
     }
 
-    fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+    fn finish(self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         if received.broadcasts.get(&self.own_id) != Some(&self.own_commitments) {
             return Err(RoundError::OwnMessageAltered);

@@ -26,7 +26,7 @@ use strongroom_transport::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::{pinned::Pinned, sealing::SealingKey};
+use crate::{pinned::TrustAnchor, sealing::SealingKey};
 
 /// The encrypted file with all secrets of the identity.
 pub(crate) const FILE: &str = "identity.sealed";
@@ -238,9 +238,9 @@ impl Identity {
     }
 
     /// The keys that the log with this first entry must list for this signer.
-    pub fn pinned(&self, genesis: strongroom_domain::Digest) -> Pinned {
+    pub fn pinned(&self, genesis: strongroom_domain::Digest) -> TrustAnchor {
         let signer = SignerId(self.signer);
-        Pinned {
+        TrustAnchor {
             genesis,
             signer,
             identity_key: self.identity_key(),

@@ -54,18 +54,18 @@ const DRAFT: &str = ".journal.draft";
 
 /// An incomplete write that was removed. Log it: it is normal only after a crash or power cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cut {
+pub struct TornWrite {
     /// The file's new length.
     pub offset: usize,
     /// The number of removed bytes.
     pub bytes: usize,
 }
 
-pub struct Opened<R> {
+pub struct OpenedJournal<R> {
     pub journal: Journal,
     /// Oldest first.
     pub records: Vec<R>,
-    pub cut: Option<Cut>,
+    pub cut: Option<TornWrite>,
 }
 
 /// An open journal. Threads can share it by reference.
@@ -102,7 +102,7 @@ impl Journal {
     }
 
     /// Opens and locks a journal, reads it, and removes an incomplete last write.
-    pub fn open<R: DeserializeOwned>(path: &Path) -> Result<Opened<R>, JournalError> {
+    pub fn open<R: DeserializeOwned>(path: &Path) -> Result<OpenedJournal<R>, JournalError> {
         let io_error =
             |step| move |source| JournalError::Io { step, path: path.to_owned(), source };
         let mut file =
@@ -132,7 +132,7 @@ impl Journal {
             records.push(record);
         }
         let cut = (content.end < bytes.len())
-            .then(|| Cut { offset: content.end, bytes: bytes.len().saturating_sub(content.end) });
+            .then(|| TornWrite { offset: content.end, bytes: bytes.len().saturating_sub(content.end) });
         if cut.is_some() {
             let end = u64::try_from(content.end).unwrap_or(u64::MAX);
             file.set_len(end).and_then(|()| file.sync_all()).map_err(io_error("truncate"))?;
@@ -149,7 +149,7 @@ impl Journal {
         let path = path.to_owned();
         let state = Mutex::new(state);
         let journal = Self { path, state, written: Condvar::new() };
-        Ok(Opened { journal, records, cut })
+        Ok(OpenedJournal { journal, records, cut })
     }
 
     /// Replaces all records with `records`, and repeats the last one. After a crash the file has either

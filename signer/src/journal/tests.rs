@@ -4,9 +4,9 @@ use std::{fs, path::Path, sync::Barrier, thread};
 
 use tempfile::tempdir;
 
-use super::{Cut, DRAFT, Journal, JournalError, Opened, line};
+use super::{TornWrite, DRAFT, Journal, JournalError, OpenedJournal, line};
 
-fn open(path: &Path) -> Result<Opened<String>, JournalError> {
+fn open(path: &Path) -> Result<OpenedJournal<String>, JournalError> {
     Journal::open(path)
 }
 
@@ -61,7 +61,7 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     Journal::create(&path).unwrap();
-    let Opened { mut journal, .. } = open(&path).unwrap();
+    let OpenedJournal { mut journal, .. } = open(&path).unwrap();
     journal.append_durable(&text(&["one", "two", "three", "four"])).unwrap();
     let old = fs::read(&path).unwrap();
     journal.replace(&text(&["two", "four"])).unwrap();
@@ -73,7 +73,7 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     for written in (0..=new.len()).step_by(23) {
         fs::write(&path, &old).unwrap();
         fs::write(home.path().join(DRAFT), &new[..written]).unwrap();
-        let Opened { mut journal, records, .. } = open(&path).unwrap();
+        let OpenedJournal { mut journal, records, .. } = open(&path).unwrap();
         assert_eq!(records, ["one", "two", "three", "four"], "after {written} bytes");
         journal.replace(&text(&["two", "four"])).unwrap();
         assert_eq!(fs::read(&path).unwrap(), new);
@@ -115,7 +115,7 @@ fn an_incomplete_write_is_removed_entirely() {
         let opened = open(&path).unwrap();
         assert_eq!(opened.records, ["a", "b", "c"]);
         // A cut after an inner line leaves complete lines, but the batch is still incomplete.
-        let cut = Cut { offset: before.len(), bytes: length };
+        let cut = TornWrite { offset: before.len(), bytes: length };
         assert_eq!(opened.cut, (length > 0).then_some(cut));
         opened.journal.append_durable(&text(&["d2"])).unwrap();
         drop(opened);

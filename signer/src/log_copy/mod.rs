@@ -85,7 +85,7 @@ impl Offsets {
     }
 }
 
-pub struct Opened {
+pub struct OpenedLogCopy {
     pub copy: LogCopy,
     /// The number of bytes that were removed after the journal's head.
     pub cut: u64,
@@ -104,7 +104,7 @@ impl LogCopy {
         path: &Path,
         acknowledged: Head,
         mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), String>,
-    ) -> Result<Opened, LogCopyError> {
+    ) -> Result<OpenedLogCopy, LogCopyError> {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
         let length = file.metadata().map_err(failure("open", path))?.len();
@@ -142,7 +142,7 @@ impl LogCopy {
         }
         let staged = Writer::new(Vec::new());
         let copy = Self { path: path.to_owned(), file, chain, offsets, staged, stopped: false };
-        Ok(Opened { copy, cut })
+        Ok(OpenedLogCopy { copy, cut })
     }
 
     /// Removes everything after the entry `last`, unless the next entry has the payload `continued`.

@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 use strongroom_eventlog::{Entry, EntryRef, Head, Payload, Position, Timestamp, leaf_hash};
 use tempfile::tempdir;
 
-use super::{LogCopy, LogCopyError, Opened};
+use super::{LogCopy, LogCopyError, OpenedLogCopy};
 
 /// Chained entries with their payloads, and the head after each.
 struct Log {
@@ -36,7 +36,7 @@ fn log(length: u64, flavour: &str) -> Log {
     log
 }
 
-fn open(path: &Path, acknowledged: Head) -> Result<(Opened, Vec<u64>), LogCopyError> {
+fn open(path: &Path, acknowledged: Head) -> Result<(OpenedLogCopy, Vec<u64>), LogCopyError> {
     let mut seen = Vec::new();
     let opened = LogCopy::open(path, acknowledged, |entry: &EntryRef<'_>, _, _| {
         seen.push(entry.position.get());

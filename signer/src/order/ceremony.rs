@@ -11,7 +11,7 @@ use strongroom_domain::{
 };
 
 use super::{OrderError, Signer, logged_key, not_a_participant, refuse};
-use crate::{evidence::Evidence, sealing::SealingPublic};
+use crate::{evidence::RequiredPositions, sealing::SealingPublic};
 
 impl Signer {
     /// The ceremony of a key, with this signer's number. Fails unless the log shows it approved
@@ -20,7 +20,7 @@ impl Signer {
     pub(super) fn approved_ceremony(
         &self,
         key: KeyId,
-        position: impl FnOnce(&Evidence, KeyId) -> u64,
+        position: impl FnOnce(&RequiredPositions, KeyId) -> u64,
     ) -> Result<(Ceremony, u16), OrderError> {
         let mut follower = self.follower_mut();
         // Written to disk first, so that the log can't differ after a crash.

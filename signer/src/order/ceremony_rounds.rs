@@ -22,10 +22,10 @@ use super::{
     refuse, unavailable,
 };
 use crate::{
-    evidence::Evidence,
+    evidence::RequiredPositions,
     shares::ShareName,
     threshold::{
-        self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Output, Received, Round,
+        self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round,
         RoundError, RoundOutcome, ThresholdProtocol,
     },
 };
@@ -132,7 +132,7 @@ impl Signer {
         encrypted: &[PrivateMessage],
     ) -> Result<SignerResponse, OrderError> {
         let position =
-            if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
+            if round == 1 { RequiredPositions::of_ceremony_start } else { RequiredPositions::of_ceremony_rounds };
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
         let protocol = threshold_protocol(plan.protocol)?;
@@ -170,7 +170,7 @@ impl Signer {
         task: &CeremonyTask,
         round: u16,
         encrypted: &[PrivateMessage],
-        start: impl FnOnce() -> Result<(Box<dyn Round>, Output), OrderError>,
+        start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), OrderError>,
     ) -> Result<CeremonyProgress, OrderError> {
         let ceremony = self.ceremonies().get(task.work);
         // Orders of the same ceremony wait for each other. Other ceremonies continue.
@@ -220,7 +220,7 @@ impl Signer {
             }
         };
         match outcome {
-            RoundOutcome::Continue(next, Output { broadcast, private_messages }) => {
+            RoundOutcome::Continue(next, RoundOutput { broadcast, private_messages }) => {
                 let session = task.session(round);
                 let context = SessionContext { session: &session, ..task.context() };
                 let private_messages = self.encrypt_messages(&context, round, &private_messages)?;
@@ -252,7 +252,7 @@ impl Signer {
                 return Err(error);
             }
         };
-        let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         previous.finish(&received).map_err(|error| {
             tracing::error!(%error, signer = %self.id, "a ceremony failed");
             ceremony_error(&error, &task.context())
@@ -314,7 +314,7 @@ impl Signer {
         let session = task.session(round);
         let context = SessionContext { session: &session, ..task.context() };
         let private_messages = self.decrypt_messages(&context, round, encrypted)?;
-        let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
             Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),

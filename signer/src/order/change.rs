@@ -20,7 +20,7 @@ use super::{
     messages::unique_session_id,
     refuse,
 };
-use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, Output, Round};
+use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round};
 
 /// A change of shares in which this signer takes part.
 struct OwnChange {
@@ -87,7 +87,7 @@ impl Signer {
         &self,
         own_change: &OwnChange,
         task: &CeremonyTask,
-    ) -> Result<(Box<dyn Round>, Output), OrderError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), OrderError> {
         let plan = own_change.plan();
         let public_key_package = own_change.active.public_package.as_slice();
         let start = |input: CeremonyInput<'_>| {

@@ -8,17 +8,17 @@ use strongroom_domain::{
     key::{ActiveKey, KeyScheme, Protocol},
     protocol::SignerResponse,
 };
-use strongroom_keystore::pkcs11::{KeyKind, TimedToken, TokenError, TokenKey, possession_digest};
+use strongroom_keystore::pkcs11::{KeyKind, TimedHsm, HsmError, HsmKey, possession_digest};
 use strongroom_vault::{Vault, VaultError};
 
 use super::{
     OrderError, Signer, corrupt, logged_key, not_a_participant, refuse,
     restoring::require_not_restoring, unavailable,
 };
-use crate::evidence::Evidence;
+use crate::evidence::RequiredPositions;
 
 impl Signer {
-    pub(super) fn token(&self) -> Result<&TimedToken, OrderError> {
+    pub(super) fn token(&self) -> Result<&TimedHsm, OrderError> {
         let reason = "this signer has no token: add [token] to signer.toml";
         self.token.as_ref().ok_or_else(|| unavailable(reason))
     }
@@ -31,7 +31,7 @@ impl Signer {
     /// Creates the key if this signer is the first participant, or finds the one that the first created. Each signer
     /// tries the key before confirming it.
     pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
-        let (ceremony, _) = self.approved_ceremony(key, Evidence::of_ceremony_start)?;
+        let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::of_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
         if protocol.scheme() != KeyScheme::Whole {
             let reason = format!("{} keys are generated in rounds", protocol.name());
@@ -64,18 +64,18 @@ impl Signer {
         &self,
         key: KeyId,
         kind: KeyKind,
-    ) -> Result<TokenKey, OrderError> {
+    ) -> Result<HsmKey, OrderError> {
         let label = key_name(key);
         Ok(self.token()?.run(move |token| match token.generate(kind, key.0, &label) {
             // An earlier call created the key, but its answer was lost.
-            Err(TokenError::KeyExists { id }) => token.public_key(kind, id),
+            Err(HsmError::KeyExists { id }) => token.public_key(kind, id),
             other => other,
         })?)
     }
 
-    fn find_in_token(&self, key: KeyId, kind: KeyKind) -> Result<TokenKey, OrderError> {
+    fn find_in_token(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, OrderError> {
         match self.token()?.run(move |token| token.public_key(kind, key.0)) {
-            Err(TokenError::KeyMissing { id }) => Err(unavailable(format!(
+            Err(HsmError::KeyMissing { id }) => Err(unavailable(format!(
                 "the token has no private key with the id {id} yet: copy it from the token that \
                  created it, with the HSM vendor's tools"
             ))),
@@ -119,7 +119,7 @@ impl Signer {
             let public = DevicePublicKey::parse(active.plan.protocol, &active.public_key);
             let public =
                 public.map_err(|error| Refusal::new(ErrorCode::SignerKey, error.to_string()))?;
-            return self.sign_in_token(TokenKey { id: key.0, public }, message);
+            return self.sign_in_token(HsmKey { id: key.0, public }, message);
         }
         let vault = self.vault()?;
         let name = key_name(key);
@@ -133,7 +133,7 @@ impl Signer {
 
     pub(super) fn sign_in_token(
         &self,
-        key: TokenKey,
+        key: HsmKey,
         message: Vec<u8>,
     ) -> Result<Bytes, OrderError> {
         Ok(Bytes(self.token()?.run(move |token| token.sign(&key, &message))?))
@@ -150,14 +150,14 @@ pub(super) fn challenge(key: KeyId) -> Vec<u8> {
     possession_digest(key.0, &rand::random()).to_vec()
 }
 
-impl From<TokenError> for OrderError {
-    fn from(error: TokenError) -> Self {
+impl From<HsmError> for OrderError {
+    fn from(error: HsmError) -> Self {
         let is_damaged = matches!(
             error,
-            TokenError::KeyMissing { .. }
-                | TokenError::SeveralKeys { .. }
-                | TokenError::KeyUnfit { .. }
-                | TokenError::WrongSignature { .. }
+            HsmError::KeyMissing { .. }
+                | HsmError::SeveralKeys { .. }
+                | HsmError::KeyUnfit { .. }
+                | HsmError::WrongSignature { .. }
         );
         if is_damaged { corrupt(error) } else { unavailable(error) }
     }

@@ -36,7 +36,7 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_eventlog::TreeHead;
-use strongroom_keystore::pkcs11::TimedToken;
+use strongroom_keystore::pkcs11::TimedHsm;
 use strongroom_secrets::{Sealer, own_program};
 use strongroom_vault::Vault;
 
@@ -87,7 +87,7 @@ pub struct Signer {
     clock: fn() -> Timestamp,
     directory: PathBuf,
     sealer: Sealer,
-    token: Option<TimedToken>,
+    token: Option<TimedHsm>,
     vault: Option<Arc<Vault>>,
     /// SHA-256 of the running executable.
     program: strongroom_domain::Digest,
@@ -108,7 +108,7 @@ pub struct SignerParts {
     pub sealer: Sealer,
     /// The signer's folder.
     pub directory: PathBuf,
-    pub token: Option<TimedToken>,
+    pub token: Option<TimedHsm>,
     pub vault: Option<Arc<Vault>>,
     /// The leaf of entry 1 that the operator pinned.
     pub genesis: strongroom_domain::Digest,

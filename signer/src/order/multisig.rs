@@ -15,13 +15,13 @@ use strongroom_domain::{
     protocol::SignerResponse,
     transfer::Attempts,
 };
-use strongroom_keystore::pkcs11::{KeyKind, TokenKey};
+use strongroom_keystore::pkcs11::{KeyKind, HsmKey};
 
 use super::{
     OrderError, Signer, corrupt, device::challenge, invalid_signature, raw_signature, refuse,
     unavailable,
 };
-use crate::{check::Checked, cosigner::Cosigner, evidence::Evidence};
+use crate::{check::CheckedAttempt, cosigner::Cosigner, evidence::RequiredPositions};
 
 /// A cosigner's key never changes, so the epoch in the name of its file stays the same.
 const SEED_EPOCH: u32 = 1;
@@ -40,7 +40,7 @@ fn account_path(key: KeyId, shape: ScriptType) -> String {
 
 /// This signer's key for a multisig wallet.
 enum OwnKey {
-    Token(TokenKey),
+    Token(HsmKey),
     File(Cosigner),
 }
 
@@ -58,7 +58,7 @@ impl Signer {
     /// in round 2 it confirms the descriptor.
     pub(super) fn multisig_round(&self, key: KeyId, round: u16) -> Result<SignerResponse, OrderError> {
         let position =
-            if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
+            if round == 1 { RequiredPositions::of_ceremony_start } else { RequiredPositions::of_ceremony_rounds };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
         let Some(shape) = shape_of(ceremony.plan.protocol) else {
             return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
@@ -133,7 +133,7 @@ impl Signer {
         match places.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = DevicePublicKey::Secp256k1(point.serialize());
-                Ok((place, OwnKey::Token(TokenKey { id: key.0, public })))
+                Ok((place, OwnKey::Token(HsmKey { id: key.0, public })))
             }
             Some(KeyExpression::Extended { .. }) => {
                 let folder = &self.directory;
@@ -162,7 +162,7 @@ impl Signer {
     }
 
     /// Signs an attempt that is recorded as consumed.
-    pub(super) fn cosign_payment(&self, checked: &Checked) -> Result<SignerResponse, OrderError> {
+    pub(super) fn cosign_payment(&self, checked: &CheckedAttempt) -> Result<SignerResponse, OrderError> {
         let chain = Chain::of(checked.network).ok();
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());

@@ -18,7 +18,7 @@ use super::{
     OrderError, RoundMessages, Signer, invalid_signature, logged_key, not_a_participant,
     raw_signature, refuse, restoring::require_not_restoring,
 };
-use crate::evidence::Evidence;
+use crate::evidence::RequiredPositions;
 
 impl Signer {
     /// Does this signer's part of a round of a spend proof, if the log shows that these shares need
@@ -40,7 +40,7 @@ impl Signer {
             let log = state.charter.in_force()?.log;
             Ok(statement::spend_proof(log, key, epoch, active.proven_as()))
         };
-        let position = |evidence: &Evidence| evidence.of_spend_proof(key);
+        let position = |evidence: &RequiredPositions| evidence.of_spend_proof(key);
         let (active, text) = self.key_to_prove(key, position, statement)?;
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Shares, _) => {
@@ -79,7 +79,7 @@ impl Signer {
                 Refusal::new(ErrorCode::SignerKey, reason)
             })
         };
-        let (active, (network, text)) = self.key_to_prove(key, Evidence::of_reserves, statement)?;
+        let (active, (network, text)) = self.key_to_prove(key, RequiredPositions::of_reserves, statement)?;
         let sender = Sender { network, key: &active, from: AddressPath::OWN };
         let unsignable = |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
@@ -104,7 +104,7 @@ impl Signer {
     fn key_to_prove<T>(
         &self,
         key: KeyId,
-        position: impl FnOnce(&Evidence) -> u64,
+        position: impl FnOnce(&RequiredPositions) -> u64,
         statement: impl FnOnce(&State, &ActiveKey) -> Result<T, Refusal>,
     ) -> Result<(ActiveKey, T), OrderError> {
         let mut follower = self.follower_mut();

@@ -19,7 +19,7 @@ use super::{
     restoring::require_not_restoring,
 };
 use crate::{
-    check::{Checked, check},
+    check::{CheckedAttempt, check},
     consumption::Consumed,
     follower::Follower,
 };
@@ -32,7 +32,7 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
         is_expected: impl Fn(Protocol) -> bool,
-    ) -> Result<Checked, OrderError> {
+    ) -> Result<CheckedAttempt, OrderError> {
         let mut follower = self.follower_mut();
         let head = follower.commit()?;
         // The log stays locked until the attempt is noted, so that it can't change between the
@@ -60,7 +60,7 @@ impl Signer {
         follower: &Follower,
         transfer: TransferId,
         attempt: u32,
-    ) -> Result<Checked, OrderError> {
+    ) -> Result<CheckedAttempt, OrderError> {
         let audited = follower.audited()?;
         let attempts = logged_transfer(audited.state(), transfer)?.attempts();
         let was_in_time =

@@ -21,10 +21,10 @@ use super::{
     refuse,
 };
 use crate::{
-    check::Checked,
-    consumption::Banned,
+    check::CheckedAttempt,
+    consumption::BannedParticipant,
     threshold::{
-        self, ByParticipant, KeyShare, Output, Received, Round, RoundError, RoundOutcome,
+        self, ByParticipant, KeyShare, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
         SigningPayload, SigningSession,
     },
 };
@@ -65,7 +65,7 @@ struct Waiting {
     /// The last round in which this signer sent messages.
     sent: u16,
     /// The consumed attempt, if the session signs one.
-    checked: Option<Checked>,
+    checked: Option<CheckedAttempt>,
     /// The key's state when the session began.
     active: ActiveKey,
     signers: BTreeSet<SignerId>,
@@ -162,7 +162,7 @@ impl Signer {
         let waiting = self.take_waiting(work, messages)?;
         let current = self.check_attempt(&self.follower(), transfer, attempt)?;
         let is_same =
-            |earlier: &Checked| earlier.bytes == current.bytes && earlier.active == current.active;
+            |earlier: &CheckedAttempt| earlier.bytes == current.bytes && earlier.active == current.active;
         if !waiting.checked.as_ref().is_some_and(is_same) {
             return refuse(ErrorCode::SignerProtocol, "the session belongs to another attempt");
         }
@@ -223,7 +223,7 @@ impl Signer {
         work: SessionPurpose,
         session: &Bytes,
         active: ActiveKey,
-        checked: Option<Checked>,
+        checked: Option<CheckedAttempt>,
         signers: BTreeSet<SignerId>,
         payloads: Vec<SigningPayload>,
     ) -> Result<SignerResponse, OrderError> {
@@ -283,7 +283,7 @@ impl Signer {
         };
         let Waiting { session, work, checked, active, signers, round: current, .. } = waiting;
         let context = context(work, &session, &active);
-        let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         // This uses up the nonces, so after an error the session is over.
         let outcome = match current.finish(&received) {
             Ok(outcome) => outcome,
@@ -294,7 +294,7 @@ impl Signer {
             }
         };
         match outcome {
-            RoundOutcome::Continue(next, Output { broadcast, private_messages }) => {
+            RoundOutcome::Continue(next, RoundOutput { broadcast, private_messages }) => {
                 let private_messages =
                     self.encrypt_messages(&context, messages.round, &private_messages)?;
                 let sent = messages.round;
@@ -313,7 +313,7 @@ impl Signer {
     /// it, because the server could keep it out of the log and begin further sessions.
     fn ban_culprit(&self, error: OrderError, key: KeyId, epoch: u32) -> OrderError {
         let OrderError::Corrupt(_, Some(holder)) = &error else { return error };
-        match self.consumptions.ban(Banned { key, epoch, holder: *holder }) {
+        match self.consumptions.ban(BannedParticipant { key, epoch, holder: *holder }) {
             Ok(()) => error,
             Err(failed) => failed.into(),
         }
@@ -339,7 +339,7 @@ impl Signer {
             }
         }
         let private_messages = self.decrypt_messages(&context, waiting.sent, messages.encrypted)?;
-        let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
+        let received = RoundInput { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
             Err(error) => refuse(ErrorCode::SignerProtocol, error.to_string()),

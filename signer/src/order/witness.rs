@@ -12,7 +12,7 @@ use strongroom_eventlog::{
 };
 
 use super::{OrderError, Signer, corrupt, refuse};
-use crate::{arrivals::Mark, consumption::Cosigned, follower::Follower};
+use crate::{arrivals::ArrivalMark, consumption::CosignedTree, follower::Follower};
 
 impl Signer {
     /// Cosigns a checkpoint that continues the last one. `proof` shows that its tree contains the
@@ -51,7 +51,7 @@ impl Signer {
         let key =
             self.identity.witness(KeyName::new(&name).map_err(unusable)?).map_err(unusable)?;
         let TreeHead { size, root } = accepted.head();
-        let cosigned = Cosigned { origin, size, root };
+        let cosigned = CosignedTree { origin, size, root };
         self.consumptions.cosign(&mut last_cosigned, cosigned, head)?;
         let signature = key
             .cosign(&accepted, self.now())
@@ -87,7 +87,7 @@ impl Signer {
         let size = follower.cover(&witnessed, self.now())?;
         // The entries existed by then, even if this signer got them later. So waiting times that they
         // start may have begun earlier than it thought.
-        let mark = Mark { position: tree.size, arrived_by: cosigned_at };
+        let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
         let is_news = follower.prove(mark);
         self.destroy_old_shares(&follower);
         drop(follower);

@@ -47,7 +47,7 @@ pub trait ThresholdProtocol: Sync {
         &self,
         input: CeremonyInput<'_>,
         plan: &CeremonyPlan,
-    ) -> Result<(Box<dyn Round>, Output), RoundError>;
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError>;
     /// Reads what [`KeyShare::to_bytes`] wrote.
     fn load_share(&self, bytes: &Secret) -> Result<Arc<dyn KeyShare>, RoundError>;
     /// Checks that a secret scalar, restored from a backup, is the one of a participant's share.
@@ -77,19 +77,19 @@ pub trait KeyShare: Send + Sync {
     fn start_signing(
         &self,
         session: &SigningSession,
-    ) -> Result<(Box<dyn Round>, Output), RoundError>;
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError>;
 }
 
 /// A participant's state while it waits for the messages of a round. [`Round::finish`] takes it by value, so no nonce can
 /// be used twice, even after an error.
 pub trait Round: Send {
     fn expected_senders(&self) -> ExpectedSenders;
-    fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError>;
+    fn finish(self: Box<Self>, received: &RoundInput<'_>) -> Result<RoundOutcome, RoundError>;
 }
 
 pub enum RoundOutcome {
     /// The next round, and this participant's output for it.
-    Continue(Box<dyn Round>, Output),
+    Continue(Box<dyn Round>, RoundOutput),
     /// A signing session is over. The server combines the partial signatures.
     PartialSignatures(Vec<u8>),
     /// A ceremony is over. The caller must store the share before it confirms it to the server.
@@ -136,7 +136,7 @@ pub struct SigningSession {
 
 /// The messages that a participant sends in a round.
 #[derive(Default)]
-pub struct Output {
+pub struct RoundOutput {
     /// The same for all participants. May be empty.
     pub broadcast: Vec<u8>,
     /// By receiver. The caller encrypts them.
@@ -144,7 +144,7 @@ pub struct Output {
 }
 
 /// The messages that a participant receives in a round, by sender. The broadcasts include its own.
-pub struct Received<'a> {
+pub struct RoundInput<'a> {
     pub broadcasts: &'a ByParticipant<Vec<u8>>,
     pub private_messages: &'a ByParticipant<Secret>,
 }
@@ -209,7 +209,7 @@ impl From<CombineError> for RoundError {
 }
 
 impl ExpectedSenders {
-    pub fn check(&self, received: &Received<'_>) -> Result<(), RoundError> {
+    pub fn check(&self, received: &RoundInput<'_>) -> Result<(), RoundError> {
         let complete = received.broadcasts.keys().eq(&self.broadcasts)
             && received.private_messages.keys().eq(&self.private_messages);
         if complete { Ok(()) } else { Err(RoundError::WrongSenders) }

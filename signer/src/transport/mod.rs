@@ -5,7 +5,7 @@ mod connection;
 mod server;
 mod servers;
 
-pub use server::{Limits, Server, Stopper};
+pub use server::{Limits, Server, ShutdownHandle};
 pub use servers::PinnedServers;
 
 #[cfg(test)]

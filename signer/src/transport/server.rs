@@ -58,14 +58,14 @@ pub struct Server {
     tls: Arc<ServerConfig>,
     servers: PinnedServers,
     limits: Limits,
-    stopper: Stopper,
+    stopper: ShutdownHandle,
     /// A copy of each open connection's socket, by its file descriptor.
     sockets: Mutex<BTreeMap<RawFd, TcpStream>>,
 }
 
 /// Stops [`Server::run`] from another thread.
 #[derive(Clone)]
-pub struct Stopper {
+pub struct ShutdownHandle {
     is_stopped: Arc<AtomicBool>,
     /// The listening socket. Only a stream has `shutdown`, which on Linux also wakes a blocked `accept`.
     listener: Arc<TcpStream>,
@@ -86,7 +86,7 @@ impl Server {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         let socket = TcpStream::from(OwnedFd::from(listener.try_clone()?));
-        let stopper = Stopper { is_stopped: Arc::default(), listener: Arc::new(socket) };
+        let stopper = ShutdownHandle { is_stopped: Arc::default(), listener: Arc::new(socket) };
         Ok(Self { listener, tls, servers, limits, stopper, sockets: Mutex::default() })
     }
 
@@ -95,7 +95,7 @@ impl Server {
         self.listener.local_addr()
     }
 
-    pub fn stopper(&self) -> Stopper {
+    pub fn stopper(&self) -> ShutdownHandle {
         self.stopper.clone()
     }
 
@@ -186,7 +186,7 @@ impl Server {
     }
 }
 
-impl Stopper {
+impl ShutdownHandle {
     /// Ends `run` after the current requests, and closes all connections.
     pub fn stop(&self) {
         self.is_stopped.store(true, Ordering::SeqCst);

@@ -13,13 +13,13 @@ use strongroom_domain::{
 /// last visit. Empty before the first one.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Rules {
+pub struct ApprovalRules {
     /// The policy's version.
     policy: Option<u32>,
     approvers: BTreeSet<PersonId>,
 }
 
-impl Rules {
+impl ApprovalRules {
     pub fn of(state: &State) -> Self {
         state.charter.in_force().map_or_else(|_| Self::default(), Self::from_charter)
     }
@@ -35,8 +35,8 @@ impl Rules {
 }
 
 /// Describes what is different since `before`. Freezes are always listed.
-pub fn changes(before: &Rules, state: &State) -> Vec<String> {
-    let now = Rules::of(state);
+pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
+    let now = ApprovalRules::of(state);
     let mut lines = Vec::new();
     if let (Some(before), Some(now)) = (before.policy, now.policy)
         && before != now

@@ -20,7 +20,7 @@ const ROLLS: usize = 99;
 
 /// The origin of an offline signer's words.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Source {
+pub enum SeedSource {
     /// The machine's random numbers.
     Machine,
     /// The machine's random numbers, together with rolls of a die. The words are secret if either is
@@ -40,11 +40,11 @@ pub enum SeedError {
 
 /// Returns new words after custodians have typed them back from the steel, or the words of an existing
 /// signer.
-pub fn words(source: Source, screen: &mut Screen<'_>) -> Result<Words, SeedError> {
+pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<Words, SeedError> {
     let entropy = match source {
-        Source::Machine => Secret::random(ENTROPY_BYTES),
-        Source::Dice => entropy_with_dice(screen)?,
-        Source::Steel => return ask_for_words(screen),
+        SeedSource::Machine => Secret::random(ENTROPY_BYTES),
+        SeedSource::Dice => entropy_with_dice(screen)?,
+        SeedSource::Steel => return ask_for_words(screen),
     };
     let words = Words::of(&entropy)?;
     loop {
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     /// Returns the words, and everything that was on the screen.
-    fn words_from(source: Source, typed: &str) -> (Result<Words, SeedError>, String) {
+    fn words_from(source: SeedSource, typed: &str) -> (Result<Words, SeedError>, String) {
         let mut input = typed.as_bytes();
         let mut out = Vec::new();
         let words = words(source, &mut Screen::new(&mut input, &mut out));
@@ -122,14 +122,14 @@ mod tests {
 
     #[test]
     fn a_signer_is_not_created_before_its_words_were_typed_back() {
-        let (words, screen) = words_from(Source::Machine, &format!("\n{}\n", phrase(1)));
+        let (words, screen) = words_from(SeedSource::Machine, &format!("\n{}\n", phrase(1)));
         assert!(matches!(words, Err(SeedError::Console(_))));
         assert!(screen.contains("These are other words"), "{screen}");
     }
 
     #[test]
     fn wrong_words_can_be_typed_again() {
-        let (words, screen) = words_from(Source::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
+        let (words, screen) = words_from(SeedSource::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
         assert!(words.unwrap().entropy() == Secret::new(vec![2; ENTROPY_BYTES]));
         assert!(screen.contains("there are 2 words"), "{screen}");
     }
@@ -138,7 +138,7 @@ mod tests {
     fn dice_and_machine_are_hashed_together_as_text() {
         let rolls = "123456".repeat(17);
         let typed = format!("{}\n{}7\n{}\n", &rolls[..98], &rolls[..98], &rolls[..ROLLS]);
-        let (_, screen) = words_from(Source::Dice, &typed);
+        let (_, screen) = words_from(SeedSource::Dice, &typed);
         assert_eq!(screen.matches("These are not 99 numbers").count(), 2, "{screen}");
         let hex_lines: Vec<_> =
             screen.lines().filter(|line| line.len() == 2 * ENTROPY_BYTES).collect();

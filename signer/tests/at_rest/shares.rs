@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultKek};
+use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
 use strongroom_secrets::{Existing, KeySource, Reseal, SealError, Sealer, Secret};
 
 use super::{vault::TestVault, write_private};
@@ -173,7 +173,7 @@ fn with_token(name: &str, body: impl FnOnce(&Path)) {
 fn stores(home: &Path) -> KeyStores {
     let module = env::var_os("STRONGROOM_SOFTHSM_MODULE");
     let module = module.unwrap_or_else(|| "/usr/lib/softhsm/libsofthsm2.so".into());
-    let config = TokenConfig {
+    let config = HsmConfig {
         module: module.into(),
         label: "strongroom".to_owned(),
         serial: None,

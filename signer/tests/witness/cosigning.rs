@@ -13,7 +13,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_eventlog::{KeyAlgorithm, KeyName, Note, VerifierKey};
 use strongroom_signer::{
-    consumption::{Consumptions, Cosigned, Record},
+    consumption::{Consumptions, CosignedTree, JournalRecord},
     journal::Journal,
 };
 use strongroom_signer_testkit::LedgerExt as _;
@@ -161,7 +161,7 @@ fn a_cosignature_is_remembered_even_if_the_answer_was_lost() {
     let root = tree_head(&home.ledger.entries).root;
     let origin = home.ledger.state.charter.in_force().unwrap().origin();
     let consumptions = Consumptions::open(&home.directory().join("journal")).unwrap();
-    let lost = Cosigned { origin, size, root };
+    let lost = CosignedTree { origin, size, root };
     consumptions.cosign(&mut consumptions.cosigned(), lost, head).unwrap();
     drop(consumptions);
     let signer = home.reader();
@@ -200,11 +200,11 @@ fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let journal = home.directory().join("journal");
     std::fs::remove_file(&journal).unwrap();
     Journal::create(&journal).unwrap();
-    let opened = Journal::open::<Record>(&journal).unwrap().journal;
+    let opened = Journal::open::<JournalRecord>(&journal).unwrap().journal;
     let size = home.ledger.size();
     let root = tree_head(&home.ledger.entries).root;
     let origin = home.ledger.state.charter.in_force().unwrap().origin();
-    let cosigned = Record::Cosigned(Cosigned { origin, size, root });
+    let cosigned = JournalRecord::Cosigned(CosignedTree { origin, size, root });
     opened.append_durable(&[cosigned]).unwrap();
     drop(opened);
     let error = home.try_open().err().unwrap().to_string();

@@ -17,7 +17,7 @@ use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::Words};
 use strongroom_signer::{
     consumption::Consumptions,
-    follower::{Follower, JournalState, Pinned},
+    follower::{Follower, JournalState, TrustAnchor},
     identity::{Enrolment, Identity, IdentityError},
     journal::Journal,
     log_copy::LogCopy,
@@ -137,7 +137,7 @@ impl SignerHome {
         let witness_key = identity.witness_key();
         let genesis = self.genesis();
         let signer = self.me;
-        let pinned = Pinned { genesis, signer, identity_key, witness_key };
+        let pinned = TrustAnchor { genesis, signer, identity_key, witness_key };
         let snapshot = snapshot::read(self.directory(), &sealer, &pinned);
         Follower::open(&self.copy(), state, pinned, clock(), snapshot).unwrap()
     }

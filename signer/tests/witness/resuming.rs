@@ -12,7 +12,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{
-    consumption::{Consumptions, Record},
+    consumption::{Consumptions, JournalRecord},
     journal::Journal,
     resumption::{ResumeError, resume},
 };
@@ -215,9 +215,9 @@ fn abstentions_survive_a_resumption() {
     resumed(&home, &certificate).unwrap();
     home.try_open().unwrap();
     Consumptions::open(&journal).unwrap().abstain(transfer).unwrap();
-    let records = Journal::open::<Record>(&journal).unwrap().records;
+    let records = Journal::open::<JournalRecord>(&journal).unwrap().records;
     let is_abstention =
-        |record: &&Record| matches!(record, Record::Abstained(id) if *id == transfer);
+        |record: &&JournalRecord| matches!(record, JournalRecord::Abstained(id) if *id == transfer);
     assert_eq!(
         records.iter().filter(is_abstention).count(),
         2,

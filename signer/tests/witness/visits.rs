@@ -24,7 +24,7 @@ use strongroom_domain_testkit::{
 use strongroom_signer::{
     order::{Signer, VisitError, Visitors},
     visit::{
-        changes::{Rules, changes},
+        changes::{ApprovalRules, changes},
         medium::{self, MediumError},
         screen::Screen,
     },
@@ -249,7 +249,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let scope = FreezeScope::Everything;
     let reason = "a laptop was stolen".to_owned();
     home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
-    let told = changes(&Rules::of(&home.ledger.state), &home.ledger.state);
+    let told = changes(&ApprovalRules::of(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });

@@ -16,7 +16,7 @@ use strongroom_sandbox::{
 };
 use strongroom_secrets::{Existing, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
-use strongroom_signer::{consumption::Record, journal::Journal};
+use strongroom_signer::{consumption::JournalRecord, journal::Journal};
 use strongroom_store::{Head, SqliteAudit};
 use strongroom_store_testkit::BlockingAudit as _;
 use strongroom_transport::TlsKey;
@@ -110,8 +110,8 @@ fn claim_as_thief(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &Witn
         .min_by_key(|signer| signer.data.join("log.jsonl").metadata().unwrap().len())
         .unwrap();
     signer.stop();
-    let opened = Journal::open::<Record>(&signer.data.join("journal")).unwrap();
-    let claim = Record::SignedHead(SignedHead { name_number, head, signature });
+    let opened = Journal::open::<JournalRecord>(&signer.data.join("journal")).unwrap();
+    let claim = JournalRecord::SignedHead(SignedHead { name_number, head, signature });
     opened.journal.append_durable(&[claim]).unwrap();
     drop(opened);
     signer.start();

@@ -8,7 +8,7 @@ use std::process::Command;
 use strongroom_domain::{Bytes, Network, protocol::SignedHead};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, amounts, text};
-use strongroom_signer::{consumption::Record, journal::Journal};
+use strongroom_signer::{consumption::JournalRecord, journal::Journal};
 use strongroom_store::{Head, Position, SqliteAudit};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -105,8 +105,8 @@ fn claim_longer_logs(strongroom: &mut Deployment) {
     for (name_number, signer) in (0..2).zip(signers) {
         signer.stop();
         let claim = SignedHead { name_number, head, signature: Bytes(vec![7; 64]) };
-        let opened = Journal::open::<Record>(&signer.data.join("journal")).unwrap();
-        opened.journal.append_durable(&[Record::SignedHead(claim)]).unwrap();
+        let opened = Journal::open::<JournalRecord>(&signer.data.join("journal")).unwrap();
+        opened.journal.append_durable(&[JournalRecord::SignedHead(claim)]).unwrap();
         drop(opened);
         signer.start();
     }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use strongroom_cli::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
-use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
+use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultConfig};
 use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
@@ -50,7 +50,7 @@ pub(crate) struct Config {
     /// Default: this server's passphrase, which nobody can destroy.
     pub(super) sealing: Option<Sealing>,
     /// The PKCS#11 token, if `sealing` names a key in one.
-    pub(super) token: Option<TokenConfig>,
+    pub(super) token: Option<HsmConfig>,
     /// The same for Vault.
     pub(super) vault: Option<VaultConfig>,
     /// Screening services, through small programs of the institution.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use strongroom_domain::{RecordedEntry, SignerId, State, decide};
 use strongroom_eventlog::{Chain, EntryRef, leaf_hash};
-use strongroom_signer::follower::{Follower, JournalState, Pinned, Replayed};
+use strongroom_signer::follower::{Follower, JournalState, TrustAnchor, ReplayedState};
 
 /// The log from which the seeds of `entry` were taken.
 const LOG: &str = include_str!("../../../tests/life/log.jsonl");
@@ -47,7 +47,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
 
 /// A signer parses its snapshot before it has compared the hash, so the bytes can be any.
 pub(super) fn snapshot(bytes: &[u8]) -> bool {
-    serde_json::from_reader::<_, Replayed>(bytes).is_ok()
+    serde_json::from_reader::<_, ReplayedState>(bytes).is_ok()
 }
 
 /// The content of a snapshot after [`LOG`], as a seed.
@@ -55,7 +55,7 @@ pub fn snapshot_seed() -> Vec<u8> {
     let log = recorded_log();
     let copy = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(copy.path(), LOG).unwrap();
-    let pinned = Pinned {
+    let pinned = TrustAnchor {
         genesis: log[0].head.leaf,
         signer: SignerId(uuid::Uuid::from_u128(1)),
         identity_key: [1; 32],

@@ -20,7 +20,7 @@ use strongroom_signer::{
     dkls::Dkls23,
     frost::{ED25519, TAPROOT},
     threshold::{
-        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Output, Received, Round, RoundError,
+        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
         RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol,
     },
 };
@@ -131,7 +131,7 @@ pub fn message(kind: &Kind) -> Vec<u8> {
     MADE.lock().unwrap().entry(kind.name).or_insert_with(make).clone()
 }
 
-type Started = Vec<(Box<dyn Round>, Output)>;
+type Started = Vec<(Box<dyn Round>, RoundOutput)>;
 
 /// How a run ended.
 enum Ended {
@@ -143,7 +143,7 @@ enum Ended {
 
 /// Runs all participants up to the message's round. Without a place, runs them to the end.
 fn run(started: Started, place: Option<Place>) -> Ended {
-    let mut participants: BTreeMap<u16, (Box<dyn Round>, Output)> = (1..).zip(started).collect();
+    let mut participants: BTreeMap<u16, (Box<dyn Round>, RoundOutput)> = (1..).zip(started).collect();
     let mut history = Vec::new();
     for round in 1.. {
         let mut broadcasts = ByParticipant::new();
@@ -194,7 +194,7 @@ fn finish(
     let none = ByParticipant::new();
     let is_silent = receiver.expected_senders().broadcasts.is_empty();
     let broadcasts = if is_silent { &none } else { broadcasts };
-    receiver.finish(&Received { broadcasts, private_messages })
+    receiver.finish(&RoundInput { broadcasts, private_messages })
 }
 
 fn delivery(

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use strongroom_domain::key::Protocol;
 use strongroom_secrets::{Secret, SecretText, hd::Words};
-use strongroom_signer::backup::{Pieces, Split, check, rebuild, split};
+use strongroom_signer::backup::{BackupShards, Split, check, rebuild, split};
 
 const PROTOCOL: Protocol = Protocol::FrostSecp256k1Tr;
 
@@ -26,7 +26,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     if *how < 32 {
         let same = spelt.expose() == right.expose();
         assert_eq!(check(PROTOCOL, &SPLIT.commitment, 1, &text).is_ok(), same);
-        let pieces = Pieces::from([(1, text), (2, SPLIT.pieces[1].to_text())]);
+        let pieces = BackupShards::from([(1, text), (2, SPLIT.pieces[1].to_text())]);
         assert_eq!(rebuild(PROTOCOL, &SPLIT.commitment, &pieces).is_ok(), same);
     }
     true

@@ -7,7 +7,7 @@ use cryptoki::{
 };
 use uuid::Uuid;
 
-use super::{TokenError, error::AttemptError, keys::attributes};
+use super::{HsmError, error::AttemptError, keys::attributes};
 
 /// What a key with only one purpose must have, and must not have.
 pub(super) struct Purpose {
@@ -74,7 +74,7 @@ pub(super) fn check_attributes(
     let missing = required().find(|(kind, wanted, _)| value(*kind) != Some(*wanted));
     let surplus = purpose.forbidden.iter().find(|(kind, wanted, _)| value(*kind) == Some(!*wanted));
     match missing.or(surplus) {
-        Some((_, _, what)) => Err(TokenError::KeyUnfit { id, what }.into()),
+        Some((_, _, what)) => Err(HsmError::KeyUnfit { id, what }.into()),
         None => Ok(()),
     }
 }

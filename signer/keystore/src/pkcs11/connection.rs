@@ -18,7 +18,7 @@ use strongroom_secrets::SecretText;
 use uuid::Uuid;
 
 use super::{
-    TokenConfig, TokenError,
+    HsmConfig, HsmError,
     error::{AttemptError, code, is_refused_pin},
 };
 
@@ -36,9 +36,9 @@ pub(super) struct Connection {
 /// Initialises the library again, and logs in. Some tokens only find a lost device, or new keys, after this.
 pub(super) fn restart(
     module: &Pkcs11,
-    settings: &TokenConfig,
+    settings: &HsmConfig,
     pin: &SecretText,
-) -> Result<Connection, TokenError> {
+) -> Result<Connection, HsmError> {
     // Fails if the library isn't initialised. Then the next call succeeds or reports the problem.
     let _ = module.clone().finalize();
     match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
@@ -104,9 +104,9 @@ impl Connection {
     pub(super) fn renew(
         self,
         module: &Pkcs11,
-        settings: &TokenConfig,
+        settings: &HsmConfig,
         pin: &SecretText,
-    ) -> Result<Self, TokenError> {
+    ) -> Result<Self, HsmError> {
         let is_alive = self.probe(module).is_ok();
         drop(self);
         if !is_alive {
@@ -114,7 +114,7 @@ impl Connection {
         }
         match connect(module, settings, pin) {
             Ok(connection) => Ok(connection),
-            Err(TokenError::PinRefused) => Err(TokenError::PinRefused),
+            Err(HsmError::PinRefused) => Err(HsmError::PinRefused),
             Err(_stale) => restart(module, settings, pin),
         }
     }
@@ -132,9 +132,9 @@ impl Drop for Connection {
 
 fn connect(
     module: &Pkcs11,
-    settings: &TokenConfig,
+    settings: &HsmConfig,
     pin: &SecretText,
-) -> Result<Connection, TokenError> {
+) -> Result<Connection, HsmError> {
     let (slot, serial) = find_slot(module, settings)?;
     let description = describe(module, slot)?;
     let login_session =
@@ -144,7 +144,7 @@ fn connect(
         Err(error) if is_refused_pin(&error) => {
             // The code tells a wrong PIN from a token that has locked itself.
             tracing::error!(code = code(&error), "the token refused the PIN");
-            return Err(TokenError::PinRefused);
+            return Err(HsmError::PinRefused);
         }
         Err(error) => return Err(failed("C_Login", &error)),
     }
@@ -159,7 +159,7 @@ fn connect(
 }
 
 /// Returns the token's maker, model and firmware, in visible ASCII with single spaces.
-fn describe(module: &Pkcs11, slot: Slot) -> Result<String, TokenError> {
+fn describe(module: &Pkcs11, slot: Slot) -> Result<String, HsmError> {
     let token = module.get_token_info(slot).map_err(|error| failed("C_GetTokenInfo", &error))?;
     let firmware = token.firmware_version();
     let text = format!("{} {} firmware {firmware}", token.manufacturer_id(), token.model());
@@ -167,7 +167,7 @@ fn describe(module: &Pkcs11, slot: Slot) -> Result<String, TokenError> {
     Ok(words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" "))
 }
 
-fn find_slot(module: &Pkcs11, settings: &TokenConfig) -> Result<(Slot, String), TokenError> {
+fn find_slot(module: &Pkcs11, settings: &HsmConfig) -> Result<(Slot, String), HsmError> {
     let slots = module
         .get_slots_with_initialized_token()
         .map_err(|error| failed("C_GetSlotList", &error))?;
@@ -188,12 +188,12 @@ fn find_slot(module: &Pkcs11, settings: &TokenConfig) -> Result<(Slot, String), 
     match (matching.pop(), matching.len()) {
         (Some(only), 0) => Ok(only),
         (Some(_), others) => {
-            Err(TokenError::SeveralTokens { label, count: others.saturating_add(1) })
+            Err(HsmError::SeveralTokens { label, count: others.saturating_add(1) })
         }
-        (None, _) => Err(TokenError::NoToken { label, labels }),
+        (None, _) => Err(HsmError::NoToken { label, labels }),
     }
 }
 
-fn failed(step: &'static str, error: &Error) -> TokenError {
-    TokenError::Token { step, code: code(error) }
+fn failed(step: &'static str, error: &Error) -> HsmError {
+    HsmError::Token { step, code: code(error) }
 }

@@ -1,6 +1,6 @@
 //! The errors of a token. A call can fail just because the login or a key's handle is stale. So an
 //! attempt returns an [`AttemptError`], which says whether a new connection may help. Callers of the
-//! token get a [`TokenError`].
+//! token get a [`HsmError`].
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use thiserror::Error as ThisError;
 use uuid::Uuid;
 
 #[derive(Debug, ThisError)]
-pub enum TokenError {
+pub enum HsmError {
     #[error(transparent)]
     PinFile(#[from] SecretFileError),
     #[error("can't load the PKCS#11 module {}: {what}", path.display())]
@@ -68,7 +68,7 @@ pub enum TokenError {
 /// Why one attempt failed. The caller decides whether another attempt makes sense.
 pub(super) enum AttemptError {
     /// Another attempt would fail too.
-    Final(TokenError),
+    Final(HsmError),
     /// The search found no key.
     Absent,
     /// There is no connection.
@@ -86,21 +86,21 @@ impl AttemptError {
     }
 
     /// Converts the error of the last attempt.
-    pub(super) fn into_error(self, id: Uuid, label: &str) -> TokenError {
-        let unavailable = |what| TokenError::TokenUnavailable { label: label.to_owned(), what };
+    pub(super) fn into_error(self, id: Uuid, label: &str) -> HsmError {
+        let unavailable = |what| HsmError::TokenUnavailable { label: label.to_owned(), what };
         match self {
             Self::Final(error) => error,
-            Self::Absent => TokenError::KeyMissing { id },
-            Self::PinRefused => TokenError::PinRefused,
+            Self::Absent => HsmError::KeyMissing { id },
+            Self::PinRefused => HsmError::PinRefused,
             Self::Down => unavailable("there is no connection to it".into()),
             Self::Call { step, code, lost: true } => unavailable(format!("{step} failed: {code}")),
-            Self::Call { step, code, lost: false } => TokenError::Token { step, code },
+            Self::Call { step, code, lost: false } => HsmError::Token { step, code },
         }
     }
 }
 
-impl From<TokenError> for AttemptError {
-    fn from(error: TokenError) -> Self {
+impl From<HsmError> for AttemptError {
+    fn from(error: HsmError) -> Self {
         Self::Final(error)
     }
 }

@@ -98,14 +98,14 @@ impl KeyKind {
 
 /// A signing key in the token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenKey {
+pub struct HsmKey {
     /// `CKA_ID`.
     pub id: Uuid,
     /// Signatures are verified with it.
     pub public: DevicePublicKey,
 }
 
-impl TokenKey {
+impl HsmKey {
     pub const fn kind(&self) -> KeyKind {
         match self.public {
             DevicePublicKey::Secp256k1(_) => KeyKind::Secp256k1,

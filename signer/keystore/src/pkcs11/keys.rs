@@ -12,7 +12,7 @@ use strongroom_domain::{Bytes, key::Protocol};
 use uuid::Uuid;
 
 use super::{
-    KeyKind, TokenError, TokenKey,
+    KeyKind, HsmError, HsmKey,
     confinement::{SIGNING, check_attributes},
     error::AttemptError,
     key::RSA_BITS,
@@ -38,11 +38,11 @@ pub(super) fn public_key(
     session: &Session,
     id: Uuid,
     kind: KeyKind,
-) -> Result<TokenKey, AttemptError> {
+) -> Result<HsmKey, AttemptError> {
     private_key(session, id, kind)?;
     let handle = only(session, id, ObjectClass::PUBLIC_KEY)?;
     check_type(session, handle, id, kind.key_type())?;
-    let unfit = |what| AttemptError::Final(TokenError::KeyUnfit { id, what });
+    let unfit = |what| AttemptError::Final(HsmError::KeyUnfit { id, what });
     let public = if let Some(curve) = kind.curve() {
         let parameters =
             attributes(session, handle, &[AttributeType::EcParams, AttributeType::EcPoint])?;
@@ -60,7 +60,7 @@ pub(super) fn public_key(
         rsa_public_key(&attributes(session, handle, &wanted)?)
             .ok_or_else(|| unfit("the key is not an RSA key with 2048 bits and exponent 65537"))
     }?;
-    Ok(TokenKey { id, public })
+    Ok(HsmKey { id, public })
 }
 
 /// Generates a key pair in the token. Both keys get the id `id`.
@@ -70,7 +70,7 @@ pub(super) fn generate(
     kind: KeyKind,
     id: Uuid,
     label: &str,
-) -> Result<TokenKey, AttemptError> {
+) -> Result<HsmKey, AttemptError> {
     let session = module.open_rw_session(slot).map_err(AttemptError::call("C_OpenSession"))?;
     check_id_is_free(&session, id)?;
     let common = [
@@ -109,7 +109,7 @@ pub(super) fn check_id_is_free(session: &Session, id: Uuid) -> Result<(), Attemp
     let present = session
         .find_objects(&[Attribute::Id(id.as_bytes().to_vec())])
         .map_err(AttemptError::call("C_FindObjects"))?;
-    if present.is_empty() { Ok(()) } else { Err(TokenError::KeyExists { id }.into()) }
+    if present.is_empty() { Ok(()) } else { Err(HsmError::KeyExists { id }.into()) }
 }
 
 /// The only object of this class with this id.
@@ -123,7 +123,7 @@ pub(super) fn only(
     match objects.as_slice() {
         [] => Err(AttemptError::Absent),
         [only] => Ok(*only),
-        several => Err(TokenError::SeveralKeys { id, count: several.len() }.into()),
+        several => Err(HsmError::SeveralKeys { id, count: several.len() }.into()),
     }
 }
 
@@ -137,7 +137,7 @@ pub(super) fn check_type(
     if key_type == [Attribute::KeyType(wanted)] {
         return Ok(());
     }
-    Err(TokenError::KeyUnfit { id, what: "the key has another type" }.into())
+    Err(HsmError::KeyUnfit { id, what: "the key has another type" }.into())
 }
 
 pub(super) fn attributes(

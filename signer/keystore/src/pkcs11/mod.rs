@@ -8,7 +8,7 @@
 //!
 //! A process can use only one token, because the library's state, its login and its `C_Finalize`
 //! belong to the whole process (PKCS#11 2.40, section 5.4). A call of the library can't be
-//! cancelled, see [`TimedToken`].
+//! cancelled, see [`TimedHsm`].
 
 mod confinement;
 mod connection;
@@ -33,14 +33,14 @@ use sha2::{Digest, Sha256};
 use strongroom_secrets::{RefusedPin, Secret, SecretText, read_secret_text};
 use uuid::Uuid;
 
-use crate::TokenConfig;
+use crate::HsmConfig;
 use connection::Connection;
 use error::AttemptError;
-pub use error::TokenError;
-pub use key::{KeyKind, TokenKey, WrappingKey};
+pub use error::HsmError;
+pub use key::{KeyKind, HsmKey, WrappingKey};
 use pin::Pin;
 use reconnect::Restarts;
-pub use timed::TimedToken;
+pub use timed::TimedHsm;
 
 /// Whether this process has a token open.
 static IS_OPEN: AtomicBool = AtomicBool::new(false);
@@ -51,8 +51,8 @@ const NO_ID: Uuid = Uuid::nil();
 const OWN_CHALLENGE: [u8; 32] = [0; 32];
 
 /// Threads can share it by reference.
-pub struct Token {
-    settings: TokenConfig,
+pub struct HsmToken {
+    settings: HsmConfig,
     pin: Mutex<Pin>,
     refused_pin: RefusedPin,
     module: Pkcs11,
@@ -80,21 +80,21 @@ enum State {
     PinRefused,
 }
 
-impl Token {
+impl HsmToken {
     /// Loads the library without using the token, which could hang. Each use of the token tries to log in, with a new
     /// PIN if its file was changed. The file `refused_pin` remembers a refused PIN over restarts.
     ///
     /// So a signer can start without its token. It may have other keys, and it is a witness. If a
     /// supervisor restarted it again and again, a wrong PIN would lock the token.
-    pub fn without_login(settings: TokenConfig, refused_pin: PathBuf) -> Result<Self, TokenError> {
+    pub fn without_login(settings: HsmConfig, refused_pin: PathBuf) -> Result<Self, HsmError> {
         let refused_pin = RefusedPin::new(refused_pin, &settings.label);
         let pin = Pin::read(&settings.pin_file, &refused_pin)?;
         if IS_OPEN.swap(true, Ordering::SeqCst) {
-            return Err(TokenError::SecondToken);
+            return Err(HsmError::SecondToken);
         }
         let module = Pkcs11::new(&settings.module).map_err(|source| {
             IS_OPEN.store(false, Ordering::SeqCst);
-            TokenError::Module { path: settings.module.clone(), what: source.to_string() }
+            HsmError::Module { path: settings.module.clone(), what: source.to_string() }
         })?;
         Ok(Self {
             free_sessions: Mutex::new(settings.sessions.get()),
@@ -124,8 +124,8 @@ impl Token {
 
     /// Generates a key that can't leave the token. Fails if the token has a key with this id. It
     /// isn't repeated if the answer is lost, so use an id from the log, and ask
-    /// [`Token::public_key`] after [`TokenError::KeyExists`].
-    pub fn generate(&self, kind: KeyKind, id: Uuid, label: &str) -> Result<TokenKey, TokenError> {
+    /// [`HsmToken::public_key`] after [`HsmError::KeyExists`].
+    pub fn generate(&self, kind: KeyKind, id: Uuid, label: &str) -> Result<HsmKey, HsmError> {
         let key = self.create(id, &|connection, _session| {
             keys::generate(&self.module, connection.slot(), kind, id, label)
         })?;
@@ -135,7 +135,7 @@ impl Token {
 
     /// The public key for the private key with this id. Fails unless the private key has this kind,
     /// was generated in a token, can't leave it, and matches the public key.
-    pub fn public_key(&self, kind: KeyKind, id: Uuid) -> Result<TokenKey, TokenError> {
+    pub fn public_key(&self, kind: KeyKind, id: Uuid) -> Result<HsmKey, HsmError> {
         let key = self.run(id, &|_, session| keys::public_key(session, id, kind))?;
         self.prove(&key, &OWN_CHALLENGE)?;
         Ok(key)
@@ -144,12 +144,12 @@ impl Token {
     /// Signs a challenge, to check that the token has the key and uses it correctly. The signed
     /// bytes are `SHA-256("strongroom/key-possession/v1" ‖ id ‖ challenge)`, which can't be the
     /// digest of a transaction.
-    pub fn prove(&self, key: &TokenKey, challenge: &[u8; 32]) -> Result<Vec<u8>, TokenError> {
+    pub fn prove(&self, key: &HsmKey, challenge: &[u8; 32]) -> Result<Vec<u8>, HsmError> {
         self.sign(key, &possession_digest(key.id, challenge))
     }
 
     /// Generates an AES-256 key that encrypts key shares on disk. The label must be unused.
-    pub fn create_wrapping_key(&self, label: &str) -> Result<WrappingKey, TokenError> {
+    pub fn create_wrapping_key(&self, label: &str) -> Result<WrappingKey, HsmError> {
         let created = self.create(NO_ID, &|connection, _session| {
             wrapping::generate(&self.module, connection.slot(), label)
         });
@@ -158,13 +158,13 @@ impl Token {
 
     /// The only wrapping key with this label. Never generates one, because old shares don't open
     /// with a new key.
-    pub fn wrapping_key(&self, label: &str) -> Result<WrappingKey, TokenError> {
+    pub fn wrapping_key(&self, label: &str) -> Result<WrappingKey, HsmError> {
         let key = self.run(NO_ID, &|_, session| wrapping::find(session, label));
         key.map_err(|error| no_wrapping_key(error, label))
     }
 
     /// Destroys the wrapping keys with this label. Succeeds if there is none.
-    pub fn destroy_wrapping_key(&self, label: &str) -> Result<(), TokenError> {
+    pub fn destroy_wrapping_key(&self, label: &str) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, _| wrapping::destroy(&self.module, connection.slot(), label))
     }
 
@@ -175,21 +175,21 @@ impl Token {
         key: &WrappingKey,
         aad: &[u8],
         secret: &Secret,
-    ) -> Result<Vec<u8>, TokenError> {
+    ) -> Result<Vec<u8>, HsmError> {
         self.run(key.id, &|connection, session| {
             let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
             wrapping::seal(session, handle, key.id, aad, secret)
         })
     }
 
-    /// Decrypts what [`Token::seal`] returned for the same key and `aad`. [`TokenError::Unopened`]
+    /// Decrypts what [`HsmToken::seal`] returned for the same key and `aad`. [`HsmError::Unopened`]
     /// means that the data or `aad` is wrong. All other errors are problems of the token.
     pub fn unseal(
         &self,
         key: &WrappingKey,
         aad: &[u8],
         sealed: &[u8],
-    ) -> Result<Secret, TokenError> {
+    ) -> Result<Secret, HsmError> {
         self.run(key.id, &|connection, session| {
             let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
             wrapping::open(session, handle, key.id, aad, sealed)
@@ -197,7 +197,7 @@ impl Token {
     }
 
     /// Uses each idle session, and closes those that don't work any more.
-    pub(super) fn keep_alive(&self) -> Result<(), TokenError> {
+    pub(super) fn keep_alive(&self) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, _| {
             connection.close_broken_sessions();
             connection.probe(&self.module).map_err(AttemptError::call("C_GetTokenInfo"))
@@ -205,7 +205,7 @@ impl Token {
     }
 
     /// Checks that the token answers. Reconnects if it was unavailable.
-    pub fn probe(&self) -> Result<(), TokenError> {
+    pub fn probe(&self) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, session| {
             session.get_session_info().map_err(AttemptError::call("C_GetSessionInfo"))?;
             connection.probe(&self.module).map_err(AttemptError::call("C_GetTokenInfo"))
@@ -215,32 +215,32 @@ impl Token {
     /// Signs a digest of 32 bytes for ECDSA, or the message for Ed25519 and RSA-PSS. Returns a
     /// verified signature: `r ‖ s` with low s for ECDSA, 64 bytes for Ed25519, 256 for RSA. The
     /// caller must have done all checks of the signer.
-    pub fn sign(&self, key: &TokenKey, message: &[u8]) -> Result<Vec<u8>, TokenError> {
+    pub fn sign(&self, key: &HsmKey, message: &[u8]) -> Result<Vec<u8>, HsmError> {
         let kind = key.kind();
         let raw = self.run(key.id, &|connection, session| {
             let handle = connection.handle(key.id, || keys::private_key(session, key.id, kind))?;
             session.sign(&kind.signing(), handle, message).map_err(AttemptError::call("C_Sign"))
         })?;
         key::normalize_signature(&key.public, message, raw)
-            .ok_or(TokenError::WrongSignature { id: key.id })
+            .ok_or(HsmError::WrongSignature { id: key.id })
     }
 
     /// Creates one object at a time, and never repeats the call.
-    fn create<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, TokenError> {
+    fn create<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
         let _one_at_a_time = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
         self.probe()?;
         self.attempt(call).map_err(|(_, error)| error.into_error(id, &self.settings.label))
     }
 
     /// Runs a call that may be repeated.
-    fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, TokenError> {
+    fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
         let ran = match self.repeated(call) {
             // Unknown error codes may come from the library's state, and some libraries only find
             // new or repaired keys after they are initialised again.
             Err(
                 AttemptError::Absent
                 | AttemptError::Call { .. }
-                | AttemptError::Final(TokenError::KeyUnfit { .. }),
+                | AttemptError::Final(HsmError::KeyUnfit { .. }),
             ) if self.disconnect_to_restart() => self.repeated(call),
             other => other,
         };
@@ -264,7 +264,7 @@ impl Token {
         &self,
         generation: u64,
         error: &AttemptError,
-    ) -> Result<bool, TokenError> {
+    ) -> Result<bool, HsmError> {
         let is_lost = match error {
             AttemptError::Final(_) => return Ok(false),
             AttemptError::Absent => !self.is_alive(),
@@ -310,15 +310,15 @@ impl Token {
     fn log_in(
         &self,
         pin: &mut Pin,
-        connect: impl FnOnce(&SecretText) -> Result<Connection, TokenError>,
-    ) -> Result<Connection, TokenError> {
+        connect: impl FnOnce(&SecretText) -> Result<Connection, HsmError>,
+    ) -> Result<Connection, HsmError> {
         if pin.refused {
-            return Err(TokenError::PinRefused);
+            return Err(HsmError::PinRefused);
         }
         let connected = connect(&pin.text);
         if connected.is_ok() {
             self.refused_pin.forget();
-        } else if matches!(connected, Err(TokenError::PinRefused)) {
+        } else if matches!(connected, Err(HsmError::PinRefused)) {
             pin.refused = true;
             if let Err(error) = self.refused_pin.remember(&pin.text) {
                 tracing::error!(%error, "the next start will try the refused PIN again: correct its file");
@@ -346,7 +346,7 @@ impl Token {
 type Call<'a, T> = dyn Fn(&Connection, &Session) -> Result<T, AttemptError> + 'a;
 
 /// Permission to use one session.
-struct Permit<'a>(&'a Token);
+struct Permit<'a>(&'a HsmToken);
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
@@ -356,7 +356,7 @@ impl Drop for Permit<'_> {
     }
 }
 
-impl Drop for Token {
+impl Drop for HsmToken {
     fn drop(&mut self) {
         // Sessions are closed first, because after `C_Finalize` another session may have the same
         // number.
@@ -367,15 +367,15 @@ impl Drop for Token {
 }
 
 /// Wrapping keys are searched by label, so the error must name the label instead of an id.
-fn no_wrapping_key(error: TokenError, label: &str) -> TokenError {
-    if let TokenError::KeyMissing { .. } = error {
-        TokenError::NoWrappingKey { label: label.to_owned() }
+fn no_wrapping_key(error: HsmError, label: &str) -> HsmError {
+    if let HsmError::KeyMissing { .. } = error {
+        HsmError::NoWrappingKey { label: label.to_owned() }
     } else {
         error
     }
 }
 
-/// The bytes that [`Token::prove`] signs.
+/// The bytes that [`HsmToken::prove`] signs.
 pub fn possession_digest(id: Uuid, challenge: &[u8; 32]) -> [u8; 32] {
     Sha256::new()
         .chain_update(b"strongroom/key-possession/v1")

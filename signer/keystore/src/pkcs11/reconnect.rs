@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Pin, State, Token, TokenError, connection};
+use super::{Pin, State, HsmToken, HsmError, connection};
 
 /// The pause between initialisations for failed calls. It doubles each time, up to the longest.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
@@ -43,7 +43,7 @@ impl Restarts {
     }
 }
 
-impl Token {
+impl HsmToken {
     /// Closes the connection, so that the next call initialises the library again. Returns whether
     /// it did so. It doesn't if that happened recently, or if the PIN was refused.
     pub(super) fn disconnect_to_restart(&self) -> bool {
@@ -63,7 +63,7 @@ impl Token {
 
     /// Replaces the connection, unless that has happened since `generation`. Waits until no session
     /// is in use, because a logout or `C_Finalize` closes all of them.
-    pub(super) fn reconnect(&self, generation: u64) -> Result<(), TokenError> {
+    pub(super) fn reconnect(&self, generation: u64) -> Result<(), HsmError> {
         let mut current = self.connection.write().unwrap_or_else(PoisonError::into_inner);
         if current.generation != generation {
             return Ok(());
@@ -91,11 +91,11 @@ impl Token {
                 tracing::info!(label = self.settings.label, "logged in to the token again");
                 Ok(())
             }
-            Err(TokenError::PinRefused) => {
+            Err(HsmError::PinRefused) => {
                 current.state = State::PinRefused;
-                Err(TokenError::PinRefused)
+                Err(HsmError::PinRefused)
             }
-            Err(error) => Err(TokenError::TokenUnavailable {
+            Err(error) => Err(HsmError::TokenUnavailable {
                 label: self.settings.label.clone(),
                 what: error.to_string(),
             }),

@@ -22,7 +22,7 @@ use cryptoki::{
 use uuid::Uuid;
 
 use super::{
-    KeyKind, State, Token, TokenConfig, TokenError, TokenKey, connection::Connection,
+    KeyKind, State, HsmToken, HsmConfig, HsmError, HsmKey, connection::Connection,
     key::SECP256K1, keys, possession_digest,
 };
 
@@ -61,8 +61,8 @@ fn with_token(name: &str, body: impl FnOnce(&Path)) {
     assert!(told.contains("1 passed"), "no test is called {name}");
 }
 
-fn settings(home: &Path) -> TokenConfig {
-    TokenConfig {
+fn settings(home: &Path) -> HsmConfig {
+    HsmConfig {
         module: PathBuf::from("/usr/lib/softhsm/libsofthsm2.so"),
         label: "strongroom".into(),
         serial: None,
@@ -73,8 +73,8 @@ fn settings(home: &Path) -> TokenConfig {
     }
 }
 
-impl Token {
-    fn open(settings: TokenConfig) -> Result<Self, TokenError> {
+impl HsmToken {
+    fn open(settings: HsmConfig) -> Result<Self, HsmError> {
         match Self::attach(settings)? {
             (token, None) => Ok(token),
             (_, Some(problem)) => Err(problem),
@@ -82,7 +82,7 @@ impl Token {
     }
 
     /// Logs in as a signer does at its start. Also returns a token that can't be used yet, with the problem.
-    fn attach(settings: TokenConfig) -> Result<(Self, Option<TokenError>), TokenError> {
+    fn attach(settings: HsmConfig) -> Result<(Self, Option<HsmError>), HsmError> {
         let refused_pin = settings.pin_file.with_file_name("refused-pin");
         let token = Self::without_login(settings, refused_pin)?;
         let problem = token.probe().err();
@@ -90,13 +90,13 @@ impl Token {
     }
 }
 
-fn assert_no_token(problem: &TokenError) {
-    assert!(matches!(problem, TokenError::TokenUnavailable { .. }), "{problem:?}");
+fn assert_no_token(problem: &HsmError) {
+    assert!(matches!(problem, HsmError::TokenUnavailable { .. }), "{problem:?}");
     assert!(problem.to_string().contains("no token has the label"), "{problem}");
 }
 
-fn open(home: &Path) -> Token {
-    Token::open(settings(home)).unwrap()
+fn open(home: &Path) -> HsmToken {
+    HsmToken::open(settings(home)).unwrap()
 }
 
 /// The directory of the only token.
@@ -109,11 +109,11 @@ fn objects(home: &Path) -> BTreeSet<PathBuf> {
     entries.map(|entry| entry.unwrap().path()).collect()
 }
 
-fn assert_signs(token: &Token, key: &TokenKey) {
+fn assert_signs(token: &HsmToken, key: &HsmKey) {
     token.sign(key, &[9; 32]).unwrap();
 }
 
-fn with_connection<T>(token: &Token, look: impl FnOnce(&Connection) -> T) -> T {
+fn with_connection<T>(token: &HsmToken, look: impl FnOnce(&Connection) -> T) -> T {
     match &token.connection.read().unwrap().state {
         State::Up(connection) => look(connection),
         State::Down | State::PinRefused => panic!("the token is down"),
@@ -154,7 +154,7 @@ fn two_keys_with_one_id_sign_nothing() {
         let token = open(home);
         let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let refusal = token.generate(KeyKind::Secp256k1, ID, "other");
-        assert!(matches!(refusal, Err(TokenError::KeyExists { id: ID })));
+        assert!(matches!(refusal, Err(HsmError::KeyExists { id: ID })));
         // Another tool creates a second key with the same id. The token is opened again, because
         // the handle is cached.
         let session =
@@ -168,7 +168,7 @@ fn two_keys_with_one_id_sign_nothing() {
         drop(token);
         let token = open(home);
         let refusal = token.sign(&key, &[1; 32]);
-        assert!(matches!(refusal, Err(TokenError::SeveralKeys { id: ID, count: 2 })));
+        assert!(matches!(refusal, Err(HsmError::SeveralKeys { id: ID, count: 2 })));
     });
 }
 
@@ -178,9 +178,9 @@ fn a_signature_by_another_key_is_not_returned() {
         let token = open(home);
         let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let other = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "l").unwrap();
-        let mixed = TokenKey { id: ID, public: other.public.clone() };
+        let mixed = HsmKey { id: ID, public: other.public.clone() };
         let refusal = token.sign(&mixed, &[1; 32]);
-        assert!(matches!(refusal, Err(TokenError::WrongSignature { id: ID })));
+        assert!(matches!(refusal, Err(HsmError::WrongSignature { id: ID })));
         assert_signs(&token, &key);
     });
 }
@@ -201,7 +201,7 @@ fn a_key_with_another_keys_public_key_is_refused() {
         let id = Attribute::Id(ID.as_bytes().to_vec());
         session.update_attributes(public(other).unwrap(), &[id]).unwrap();
         let refusal = token.public_key(KeyKind::Secp256k1, ID);
-        assert!(matches!(refusal, Err(TokenError::WrongSignature { id: ID })), "{refusal:?}");
+        assert!(matches!(refusal, Err(HsmError::WrongSignature { id: ID })), "{refusal:?}");
     });
 }
 
@@ -227,18 +227,18 @@ fn more_threads_than_sessions_can_sign() {
 #[test]
 fn a_process_opens_one_token_only() {
     with_token("a_process_opens_one_token_only", |home| {
-        let wrong = TokenConfig { label: "other".into(), ..settings(home) };
-        let refusal = Token::open(wrong).err().unwrap();
+        let wrong = HsmConfig { label: "other".into(), ..settings(home) };
+        let refusal = HsmToken::open(wrong).err().unwrap();
         assert!(refusal.to_string().contains("strongroom"), "{refusal}");
-        let wrong = TokenConfig { serial: Some("0".into()), ..settings(home) };
-        assert_no_token(&Token::open(wrong).err().unwrap());
-        let wrong = TokenConfig { module: "/nowhere.so".into(), ..settings(home) };
-        assert!(matches!(Token::open(wrong), Err(TokenError::Module { .. })));
+        let wrong = HsmConfig { serial: Some("0".into()), ..settings(home) };
+        assert_no_token(&HsmToken::open(wrong).err().unwrap());
+        let wrong = HsmConfig { module: "/nowhere.so".into(), ..settings(home) };
+        assert!(matches!(HsmToken::open(wrong), Err(HsmError::Module { .. })));
         let token = open(home);
-        assert!(matches!(Token::open(settings(home)), Err(TokenError::SecondToken)));
+        assert!(matches!(HsmToken::open(settings(home)), Err(HsmError::SecondToken)));
         assert!(matches!(
             token.public_key(KeyKind::Secp256k1, ID),
-            Err(TokenError::KeyMissing { id: ID })
+            Err(HsmError::KeyMissing { id: ID })
         ));
         drop(token);
         open(home).probe().unwrap();
@@ -259,7 +259,7 @@ fn a_private_key_without_its_public_key_is_missing() {
         // A private key alone does not tell its public key.
         assert!(matches!(
             token.public_key(KeyKind::Secp256k1, ID),
-            Err(TokenError::KeyMissing { id: ID })
+            Err(HsmError::KeyMissing { id: ID })
         ));
     });
 }

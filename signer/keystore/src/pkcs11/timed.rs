@@ -15,14 +15,14 @@ use std::{
     time::Duration,
 };
 
-use super::{Token, TokenError};
+use super::{HsmToken, HsmError};
 
 /// Clones share the same token.
 #[derive(Clone)]
-pub struct TimedToken(Arc<TokenThreads>);
+pub struct TimedHsm(Arc<TokenThreads>);
 
 struct TokenThreads {
-    token: Arc<Token>,
+    token: Arc<HsmToken>,
     limit: Duration,
     /// The threads that wait for a call. There are at most as many as calls have run at the same time.
     idle: Mutex<Vec<CallThread>>,
@@ -36,10 +36,10 @@ struct CallThread {
     handle: JoinHandle<()>,
 }
 
-impl TimedToken {
+impl TimedHsm {
     /// Uses idle sessions every `keep_alive` until the last clone is dropped, because firewalls
     /// drop idle connections to network HSMs.
-    pub fn new(token: Arc<Token>, limit: Duration, keep_alive: Duration) -> Self {
+    pub fn new(token: Arc<HsmToken>, limit: Duration, keep_alive: Duration) -> Self {
         let threads =
             TokenThreads { token, limit, idle: Mutex::default(), hanging: Mutex::default() };
         let timed = Self(Arc::new(threads));
@@ -48,7 +48,7 @@ impl TimedToken {
             loop {
                 thread::sleep(keep_alive);
                 let Some(threads) = weak.upgrade() else { return };
-                if let Err(error) = Self(threads).run(Token::keep_alive) {
+                if let Err(error) = Self(threads).run(HsmToken::keep_alive) {
                     tracing::warn!(%error, "the token's idle sessions can't be used");
                 }
             }
@@ -59,8 +59,8 @@ impl TimedToken {
     /// Calls the token. If the call exceeds the limit, it continues alone and its result is lost.
     pub fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Token) -> Result<T, TokenError> + Send + 'static,
-    ) -> Result<T, TokenError> {
+        work: impl FnOnce(&HsmToken) -> Result<T, HsmError> + Send + 'static,
+    ) -> Result<T, HsmError> {
         let hanging = self.hanging_calls().len();
         if hanging > 0 {
             return Err(
@@ -96,7 +96,7 @@ impl TimedToken {
     }
 
     /// Takes an idle thread, or starts one.
-    fn take_thread(&self) -> Result<CallThread, TokenError> {
+    fn take_thread(&self) -> Result<CallThread, HsmError> {
         if let Some(thread) = self.0.idle_threads().pop() {
             return Ok(thread);
         }
@@ -116,8 +116,8 @@ impl TimedToken {
         calls
     }
 
-    fn unavailable(&self, what: String) -> TokenError {
-        TokenError::TokenUnavailable { label: self.label().to_owned(), what }
+    fn unavailable(&self, what: String) -> HsmError {
+        HsmError::TokenUnavailable { label: self.label().to_owned(), what }
     }
 }
 
@@ -138,10 +138,10 @@ impl Drop for TokenThreads {
 }
 
 /// For calls without a time limit.
-impl Deref for TimedToken {
-    type Target = Token;
+impl Deref for TimedHsm {
+    type Target = HsmToken;
 
-    fn deref(&self) -> &Token {
+    fn deref(&self) -> &HsmToken {
         &self.0.token
     }
 }

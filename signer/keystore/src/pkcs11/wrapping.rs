@@ -15,7 +15,7 @@ use strongroom_secrets::Secret;
 use uuid::Uuid;
 
 use super::{
-    TokenError, WrappingKey,
+    HsmError, WrappingKey,
     confinement::{WRAPPING, check_attributes},
     error::AttemptError,
     keys::{attributes, check_type, only},
@@ -40,7 +40,7 @@ pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, Attemp
         several => {
             let label = label.to_owned();
             let count = several.len();
-            return Err(TokenError::SeveralWrappingKeys { label, count }.into());
+            return Err(HsmError::SeveralWrappingKeys { label, count }.into());
         }
     };
     let id = match attributes(session, handle, &[AttributeType::Id])?.as_slice() {
@@ -48,7 +48,7 @@ pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, Attemp
         _ => None,
     };
     let what = "the key's CKA_ID is not a UUID";
-    let id = id.ok_or(TokenError::KeyUnfit { id: Uuid::nil(), what })?;
+    let id = id.ok_or(HsmError::KeyUnfit { id: Uuid::nil(), what })?;
     handle_of(session, id)?;
     Ok(WrappingKey { id })
 }
@@ -62,7 +62,7 @@ pub(super) fn handle_of(session: &Session, id: Uuid) -> Result<ObjectHandle, Att
     if length == [Attribute::ValueLen(Ulong::from(KEY_BYTES))] {
         return Ok(handle);
     }
-    Err(TokenError::KeyUnfit { id, what: "the key is not an AES key with 256 bits" }.into())
+    Err(HsmError::KeyUnfit { id, what: "the key is not an AES key with 256 bits" }.into())
 }
 
 /// Generates a wrapping key. The label must be unused.
@@ -73,7 +73,7 @@ pub(super) fn generate(
 ) -> Result<WrappingKey, AttemptError> {
     let session = module.open_rw_session(slot).map_err(AttemptError::call("C_OpenSession"))?;
     if !secret_keys_labelled(&session, label)?.is_empty() {
-        return Err(TokenError::WrappingKeyExists { label: label.to_owned() }.into());
+        return Err(HsmError::WrappingKeyExists { label: label.to_owned() }.into());
     }
     let id = Uuid::new_v4();
     let template = [
@@ -122,7 +122,7 @@ pub(super) fn seal(
     if open(session, handle, id, aad, &sealed)? == *secret {
         return Ok(sealed);
     }
-    Err(TokenError::KeyUnfit { id, what: "it doesn't decrypt what it has encrypted" }.into())
+    Err(HsmError::KeyUnfit { id, what: "it doesn't decrypt what it has encrypted" }.into())
 }
 
 /// Decrypts what [`seal`] returned for the same associated data.
@@ -133,10 +133,10 @@ pub(super) fn open(
     aad: &[u8],
     sealed: &[u8],
 ) -> Result<Secret, AttemptError> {
-    let wrong = || AttemptError::Final(TokenError::Unopened { id });
+    let wrong = || AttemptError::Final(HsmError::Unopened { id });
     let (key_id, rest) = split_key_id(sealed).ok_or_else(wrong)?;
     if key_id != id {
-        return Err(TokenError::SealedByOther { id, other: key_id }.into());
+        return Err(HsmError::SealedByOther { id, other: key_id }.into());
     }
     let (nonce, ciphertext) = rest.split_first_chunk::<NONCE_BYTES>().ok_or_else(wrong)?;
     if ciphertext.len() < TAG_BYTES {

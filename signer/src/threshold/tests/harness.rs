@@ -13,14 +13,14 @@ use uuid::Uuid;
 
 use crate::shares::ShareName;
 use crate::threshold::{
-    ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Output, Received, Round, RoundError,
+    ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
     RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol,
 };
 
 pub(crate) type Protocol = &'static dyn ThresholdProtocol;
 pub(crate) type Shares = BTreeMap<u16, Arc<dyn KeyShare>>;
 pub(crate) type Results<T> = BTreeMap<u16, Result<T, RoundError>>;
-pub(crate) type Started = BTreeMap<u16, (Box<dyn Round>, Output)>;
+pub(crate) type Started = BTreeMap<u16, (Box<dyn Round>, RoundOutput)>;
 
 /// What all participants send in a round.
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    fn add(&mut self, sender: u16, output: Output) {
+    fn add(&mut self, sender: u16, output: RoundOutput) {
         self.broadcasts.insert(sender, output.broadcast);
         for (receiver, message) in output.private_messages {
             self.private_messages.entry(receiver).or_default().insert(sender, message);
@@ -83,7 +83,7 @@ pub(crate) fn run(
             let no_broadcasts = ByParticipant::new();
             let no_messages = ByParticipant::new();
             let has_no_broadcasts = round.expected_senders().broadcasts.is_empty();
-            let received = Received {
+            let received = RoundInput {
                 broadcasts: if has_no_broadcasts { &no_broadcasts } else { &sent.broadcasts },
                 private_messages: sent.private_messages.get(&id).unwrap_or(&no_messages),
             };

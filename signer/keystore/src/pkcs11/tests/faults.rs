@@ -13,7 +13,7 @@ use std::{
 };
 
 use super::*;
-use crate::pkcs11::TimedToken;
+use crate::pkcs11::TimedHsm;
 
 #[test]
 fn other_keys_sign_after_one_was_destroyed() {
@@ -28,7 +28,7 @@ fn other_keys_sign_after_one_was_destroyed() {
         }
         for _ in 0..2 {
             let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::KeyMissing { id: ID })), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::KeyMissing { id: ID })), "{refusal:?}");
             assert_signs(&token, &kept);
         }
     });
@@ -67,7 +67,7 @@ fn a_reconnected_token_signs_without_a_restart() {
             fs::rename(&there, &away).unwrap();
             for _ in 0..2 {
                 let refusal = token.sign(&key, &[1; 32]);
-                assert!(matches!(refusal, Err(TokenError::TokenUnavailable { .. })), "{refusal:?}");
+                assert!(matches!(refusal, Err(HsmError::TokenUnavailable { .. })), "{refusal:?}");
             }
             assert!(token.probe().is_err());
             fs::rename(&away, &there).unwrap();
@@ -175,7 +175,7 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
             assert!(
                 matches!(
                     refusal,
-                    Err(TokenError::Token { .. } | TokenError::TokenUnavailable { .. })
+                    Err(HsmError::Token { .. } | HsmError::TokenUnavailable { .. })
                 ),
                 "{refusal:?}"
             );
@@ -192,17 +192,17 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
         let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         drop(token);
         fs::write(home.join("pin"), "111111").unwrap();
-        let refusal = Token::open(settings(home)).err();
-        assert!(matches!(refusal, Some(TokenError::PinRefused)), "{refusal:?}");
+        let refusal = HsmToken::open(settings(home)).err();
+        assert!(matches!(refusal, Some(HsmError::PinRefused)), "{refusal:?}");
 
-        let (token, problem) = Token::attach(settings(home)).unwrap();
-        assert!(matches!(problem, Some(TokenError::PinRefused)), "{problem:?}");
+        let (token, problem) = HsmToken::attach(settings(home)).unwrap();
+        assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
         // SoftHSM never locks a PIN. It would accept this one now, so a refusal shows that the
         // signer didn't try it.
         reset_pin(home, "111111");
         for _ in 0..5 {
             let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::PinRefused)), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
             assert!(token.probe().is_err());
         }
         // The new file is readable by others. The signer must not try the refused PIN instead.
@@ -210,7 +210,7 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
         fs::set_permissions(home.join("pin"), fs::Permissions::from_mode(0o644)).unwrap();
         for _ in 0..5 {
             let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::PinRefused)), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
             assert!(token.probe().is_err());
         }
         fs::set_permissions(home.join("pin"), fs::Permissions::from_mode(0o600)).unwrap();
@@ -218,7 +218,7 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
         write_pin(home, "333333");
         for _ in 0..2 {
             let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::PinRefused)), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
         }
         write_pin(home, "222222");
         thread::scope(|scope| {
@@ -239,17 +239,17 @@ fn a_refused_pin_is_retried_only_after_its_file_changed() {
 fn a_refused_pin_is_not_retried_after_a_restart() {
     with_token("faults::a_refused_pin_is_not_retried_after_a_restart", |home| {
         write_pin(home, "111111");
-        let refusal = Token::open(settings(home)).err();
-        assert!(matches!(refusal, Some(TokenError::PinRefused)), "{refusal:?}");
+        let refusal = HsmToken::open(settings(home)).err();
+        assert!(matches!(refusal, Some(HsmError::PinRefused)), "{refusal:?}");
         // SoftHSM never locks a PIN. It would accept this one now, so a refusal shows that the
         // signer didn't try it.
         reset_pin(home, "111111");
         // A file that is created at each start has a new time, but the same PIN.
         write_pin(home, "111111");
         for _ in 0..2 {
-            let (token, problem) = Token::attach(settings(home)).unwrap();
-            assert!(matches!(problem, Some(TokenError::PinRefused)), "{problem:?}");
-            assert!(matches!(token.probe(), Err(TokenError::PinRefused)));
+            let (token, problem) = HsmToken::attach(settings(home)).unwrap();
+            assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
+            assert!(matches!(token.probe(), Err(HsmError::PinRefused)));
         }
         // The operator has set this PIN in the token, and says so by deleting the file.
         fs::remove_file(home.join("refused-pin")).unwrap();
@@ -310,7 +310,7 @@ impl Locks {
 fn calls_share_a_thread_until_one_panics() {
     with_token("faults::calls_share_a_thread_until_one_panics", |home| {
         let never = Duration::from_hours(1);
-        let token = TimedToken::new(Arc::new(open(home)), never, never);
+        let token = TimedHsm::new(Arc::new(open(home)), never, never);
         let calling_thread = || token.run(|_| Ok(thread::current().id())).unwrap();
         let first = calling_thread();
         assert_eq!(calling_thread(), first);
@@ -325,7 +325,7 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
     let name = "faults::a_hanging_token_is_unavailable_until_it_answers_again";
     with_token(name, |home| {
         let limit = Duration::from_secs(1);
-        let token = TimedToken::new(Arc::new(open(home)), limit, Duration::from_millis(20));
+        let token = TimedHsm::new(Arc::new(open(home)), limit, Duration::from_millis(20));
         let made = token.run(|token| token.generate(KeyKind::Secp256k1, ID, "k")).unwrap();
         for _ in 0..2 {
             let locks = Locks::take(home);
@@ -337,7 +337,7 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
                     scope.spawn(move || {
                         let answer = token.run(move |token| token.sign(&key, &[1; 32]));
                         assert!(
-                            matches!(answer, Err(TokenError::TokenUnavailable { .. })),
+                            matches!(answer, Err(HsmError::TokenUnavailable { .. })),
                             "{answer:?}"
                         );
                     });
@@ -406,11 +406,11 @@ fn a_token_that_is_missing_at_the_start_is_found_later() {
         let there = token_directory(home);
         let away = home.join("away");
         fs::rename(&there, &away).unwrap();
-        let (token, problem) = Token::attach(settings(home)).unwrap();
+        let (token, problem) = HsmToken::attach(settings(home)).unwrap();
         super::assert_no_token(&problem.unwrap());
         for _ in 0..2 {
             let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::TokenUnavailable { .. })), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::TokenUnavailable { .. })), "{refusal:?}");
         }
         fs::rename(&away, &there).unwrap();
         assert_signs(&token, &key);

@@ -22,9 +22,9 @@ fn every_kind_of_key_signs_and_is_found_after_a_restart() {
             }
             for other in KeyKind::ALL.into_iter().filter(|other| *other != kind) {
                 let refusal = token.public_key(other, id);
-                assert!(matches!(refusal, Err(TokenError::KeyUnfit { .. })), "{refusal:?}");
+                assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
                 let refusal = token.generate(other, id, "k");
-                assert!(matches!(refusal, Err(TokenError::KeyExists { .. })), "{refusal:?}");
+                assert!(matches!(refusal, Err(HsmError::KeyExists { .. })), "{refusal:?}");
             }
         }
         drop(token);
@@ -37,7 +37,7 @@ fn every_kind_of_key_signs_and_is_found_after_a_restart() {
 }
 
 /// Generates a key with our template, except for the attributes in `other`.
-fn generate_with(token: &Token, id: Uuid, other: &[Attribute]) {
+fn generate_with(token: &HsmToken, id: Uuid, other: &[Attribute]) {
     let session = with_connection(token, |up| token.module.open_rw_session(up.slot()).unwrap());
     let id = Attribute::Id(id.as_bytes().to_vec());
     let curve = Attribute::EcParams(SECP256K1.to_vec());
@@ -80,9 +80,9 @@ fn a_key_with_other_attributes_is_never_used() {
             let message = token.public_key(KeyKind::Secp256k1, id).unwrap_err().to_string();
             assert!(message.contains(what), "{message}");
             // Signing without looking the key up first is refused too.
-            let named = TokenKey { id, public: good.public.clone() };
+            let named = HsmKey { id, public: good.public.clone() };
             let refusal = token.sign(&named, &[1; 32]);
-            assert!(matches!(refusal, Err(TokenError::KeyUnfit { .. })), "{refusal:?}");
+            assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
         }
         assert_signs(&token, &good);
     });
@@ -116,9 +116,9 @@ fn an_imported_key_is_never_used() {
         .as_bytes()
         .try_into()
         .unwrap();
-        let key = TokenKey { id: ID, public: DevicePublicKey::Secp256k1(point) };
+        let key = HsmKey { id: ID, public: DevicePublicKey::Secp256k1(point) };
         let refusal = token.sign(&key, &[1; 32]);
-        assert!(matches!(refusal, Err(TokenError::KeyUnfit { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
     });
 }
 

@@ -12,7 +12,7 @@ fn secret() -> Secret {
 fn a_secret_opens_with_its_own_context_only() {
     with_token("wrapping::a_secret_opens_with_its_own_context_only", |home| {
         let token = open(home);
-        assert!(matches!(token.wrapping_key("kek"), Err(TokenError::NoWrappingKey { .. })));
+        assert!(matches!(token.wrapping_key("kek"), Err(HsmError::NoWrappingKey { .. })));
         let key = token.create_wrapping_key("kek").unwrap();
         assert_eq!(token.wrapping_key("kek").unwrap(), key);
         let sealed = token.seal(&key, b"share 1", &secret()).unwrap();
@@ -25,7 +25,7 @@ fn a_secret_opens_with_its_own_context_only() {
         assert!(token.unseal(&key, b"share 1", &sealed).unwrap() == secret());
         assert!(matches!(
             token.unseal(&key, b"share 2", &sealed),
-            Err(TokenError::Unopened { .. })
+            Err(HsmError::Unopened { .. })
         ));
         for byte in 0..sealed.len() {
             let mut changed = sealed.clone();
@@ -34,7 +34,7 @@ fn a_secret_opens_with_its_own_context_only() {
             assert!(
                 matches!(
                     refusal,
-                    Some(TokenError::Unopened { .. } | TokenError::SealedByOther { .. })
+                    Some(HsmError::Unopened { .. } | HsmError::SealedByOther { .. })
                 ),
                 "byte {byte}: {refusal:?}"
             );
@@ -55,12 +55,12 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
         let key = token.create_wrapping_key("kek").unwrap();
         assert!(matches!(
             token.create_wrapping_key("kek"),
-            Err(TokenError::WrappingKeyExists { .. })
+            Err(HsmError::WrappingKeyExists { .. })
         ));
         let other = token.create_wrapping_key("other").unwrap();
         let sealed = token.seal(&key, b"", &secret()).unwrap();
         let refusal = token.unseal(&other, b"", &sealed).err();
-        assert!(matches!(refusal, Some(TokenError::SealedByOther { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Some(HsmError::SealedByOther { .. })), "{refusal:?}");
         let session =
             with_connection(&token, |up| token.module.open_rw_session(up.slot()).unwrap());
         let template = |label: &[u8], id: u128, more: Attribute| {
@@ -75,10 +75,10 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
         let aes = Mechanism::AesKeyGen;
         session.generate_key(&aes, &template(b"kek", 7, Attribute::Extractable(false))).unwrap();
         let refusal = token.wrapping_key("kek");
-        assert!(matches!(refusal, Err(TokenError::SeveralWrappingKeys { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Err(HsmError::SeveralWrappingKeys { .. })), "{refusal:?}");
         session.generate_key(&aes, &template(b"loose", 8, Attribute::Extractable(true))).unwrap();
         let refusal = token.wrapping_key("loose");
-        assert!(matches!(refusal, Err(TokenError::KeyUnfit { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
         // Decryption finds the key by its id.
         assert!(token.unseal(&key, b"", &sealed).unwrap() == secret());
     });
@@ -94,7 +94,7 @@ fn secrets_open_after_the_token_reconnected() {
         let away = home.join("away");
         fs::rename(&there, &away).unwrap();
         let refusal = token.unseal(&key, b"share", &sealed).err();
-        assert!(matches!(refusal, Some(TokenError::TokenUnavailable { .. })), "{refusal:?}");
+        assert!(matches!(refusal, Some(HsmError::TokenUnavailable { .. })), "{refusal:?}");
         fs::rename(&away, &there).unwrap();
         assert!(token.unseal(&key, b"share", &sealed).unwrap() == secret());
     });

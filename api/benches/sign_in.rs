@@ -17,7 +17,7 @@ use strongroom_api::{
 use strongroom_domain::{PersonId, Timestamp};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 use uuid::Uuid;
 use webauthn_authenticator_rs::{WebauthnAuthenticator as _, softpasskey::SoftPasskey};
 use webauthn_rs::WebauthnBuilder;
@@ -69,7 +69,7 @@ fn session(now: Timestamp) -> Outcome<f64> {
     let sealer = Arc::new(Sealer::create(&data, &Secret::new(b"a passphrase".to_vec()))?);
     let log = LogLocation::Sqlite(data.join("log.db"));
     let file = data.join("state.db");
-    let options = Options::default();
+    let options = StoreOptions::default();
     let state = ServerState::open(&log, &options, &file, sealer);
     let people = People(runtime.block_on(state)?);
     let person = PersonId(Uuid::from_u128(1));

@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use strongroom_domain::{PersonId, SignerId};
 use strongroom_rpc::NodeConfig;
 use strongroom_service::Logging;
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -311,12 +311,12 @@ impl Config {
         self.log_store.location.clone().unwrap_or_else(in_data_directory)
     }
 
-    pub fn log_options(&self) -> Options {
-        Options {
+    pub fn log_options(&self) -> StoreOptions {
+        StoreOptions {
             password_file: self.log_store.password_file.clone(),
             // Each commit also wakes the reports, the jobs and the connections to signers.
             max_commit_pause: Duration::from_millis(10),
-            ..Options::default()
+            ..StoreOptions::default()
         }
     }
 

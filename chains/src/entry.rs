@@ -6,7 +6,7 @@ use strongroom_domain::{
     Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp, UnreadableEntry,
     audit::{VerifiedState, Violation, decide_entry},
 };
-use strongroom_eventlog::{Chain, ChainError};
+use strongroom_eventlog::{HashChain, ChainError};
 
 /// Returns the events that the server may append for a command. There are none if it changes nothing.
 pub fn admit(
@@ -29,7 +29,7 @@ pub fn accept(
 
 /// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.
 pub struct LogVerifier {
-    chain: Chain,
+    chain: HashChain,
     audited: VerifiedState,
 }
 
@@ -49,7 +49,7 @@ pub enum InvalidEntry {
 
 impl Default for LogVerifier {
     fn default() -> Self {
-        Self { chain: Chain::start(), audited: VerifiedState::default() }
+        Self { chain: HashChain::start(), audited: VerifiedState::default() }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
 };
 use serde::Serialize;
 use strongroom_domain::charter::{LogResumed, Resumption};
-use strongroom_eventlog::{Chain, ChainError, Digest, Frontier, Head, TreeHead};
+use strongroom_eventlog::{HashChain, ChainError, Digest, Frontier, Head, TreeHead};
 
 /// What the auditor knows about a log from elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -46,7 +46,7 @@ pub struct Resumed {
 #[derive(Clone, Debug)]
 pub(crate) struct ChainVerifier {
     expected: Expected,
-    chain: Chain,
+    chain: HashChain,
     tree: Frontier,
     genesis: Digest,
     name: LogName,
@@ -73,7 +73,7 @@ impl ChainVerifier {
     pub(crate) fn new(expected: Expected) -> Self {
         Self {
             expected,
-            chain: Chain::start(),
+            chain: HashChain::start(),
             tree: Frontier::new(),
             genesis: Digest::ZERO,
             name: LogName::default(),

@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
 use std::thread::JoinHandle;
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 
 /// A batch ends after this many bytes, or after [`PAGE_ENTRIES`]. This is enough to make the cost of passing it on
 /// negligible.
@@ -40,7 +40,7 @@ pub(crate) struct Threads {
     workers: VecDeque<Worker>,
     batch: Batch,
     /// The entries of `batch` that were checked.
-    checked_pairs: Vec<Pair>,
+    checked_pairs: Vec<RawEntry>,
     source: Option<Source>,
     progress: ProgressBar,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Threads {
 struct Worker {
     batches: Receiver<Batch>,
     /// Takes back the memory of checked entries.
-    checked_pairs: Sender<Vec<Pair>>,
+    checked_pairs: Sender<Vec<RawEntry>>,
     /// The worker that reads last returns the source.
     thread: JoinHandle<Option<Source>>,
 }

@@ -9,7 +9,7 @@ use strongroom_domain::{
     LogId,
     charter::{LogResumed, PeopleChange, PeopleChanged},
 };
-use strongroom_eventlog::{Payload, TreeHead, export::Pair};
+use strongroom_eventlog::{Payload, TreeHead, export::RawEntry};
 
 /// `strongroom/<log>`, and after a resumption or new keys `strongroom/<log>/<n>`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -122,7 +122,7 @@ impl LogName {
     }
 
     /// Like [`Self::keep`], for an entry that wasn't parsed yet.
-    pub(crate) fn read(&mut self, position: u64, pair: &Pair) {
+    pub(crate) fn read(&mut self, position: u64, pair: &RawEntry) {
         let payload = Payload::parse(&pair.payload).ok();
         if let Some(name_change) = payload.as_ref().and_then(name_change) {
             self.keep(position, &name_change);

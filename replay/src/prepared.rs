@@ -3,7 +3,7 @@
 use crate::name::{NameChange, name_change};
 use strongroom_domain::{RecordedEntry, UnreadableEntry};
 use strongroom_eventlog::{
-    Chain, ChainError, Digest, EntryError, EntryRef, Head, Payload, PayloadError, export::Pair,
+    HashChain, ChainError, Digest, EntryError, EntryRef, Head, Payload, PayloadError, export::RawEntry,
     leaf_hash,
 };
 
@@ -12,7 +12,7 @@ use strongroom_eventlog::{
 pub struct Raw {
     /// The position under which a database stores it. `None` for exports.
     pub stored_position: Option<i64>,
-    pub pair: Pair,
+    pub pair: RawEntry,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,7 +63,7 @@ impl Prepared {
     }
 
     /// Adds the entry to the chain, and returns its leaf.
-    pub(crate) fn extend(&self, chain: &mut Chain) -> Result<Digest, ChainError> {
+    pub(crate) fn extend(&self, chain: &mut HashChain) -> Result<Digest, ChainError> {
         let expected = chain.head().position.next().unwrap_or(chain.head().position);
         let malformed = |source| ChainError::Malformed { position: expected, source };
         let Link { entry, leaf, payload_root } =

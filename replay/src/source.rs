@@ -11,8 +11,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use strongroom_eventlog::Head;
-use strongroom_eventlog::export::{Pair, Reader};
-use strongroom_store::{LogLocation, Options, RawLog, RawRow};
+use strongroom_eventlog::export::{RawEntry, ExportReader};
+use strongroom_store::{LogLocation, StoreOptions, RawLog, RawRow};
 
 /// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
@@ -44,7 +44,7 @@ pub struct Source {
 enum SourceKind {
     Log(Box<StoredLog>),
     /// An export in one file.
-    Export(Reader<Box<dyn BufRead + Send>>),
+    Export(ExportReader<Box<dyn BufRead + Send>>),
     /// An export in a folder.
     Segments(Box<Segments>),
 }
@@ -78,7 +78,7 @@ impl Source {
     }
 
     pub fn reader(input: Box<dyn BufRead + Send>) -> Self {
-        Self::new(SourceKind::Export(Reader::new(input)))
+        Self::new(SourceKind::Export(ExportReader::new(input)))
     }
 
     fn new(kind: SourceKind) -> Self {
@@ -88,7 +88,7 @@ impl Source {
     fn store(place: &LogLocation, password_file: Option<PathBuf>) -> Result<Self, Finding> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(Finding::unreadable)?;
-        let options = Options { password_file, ..Options::default() };
+        let options = StoreOptions { password_file, ..StoreOptions::default() };
         let mut log = runtime.block_on(place.audit(&options)).map_err(Finding::unreadable)?;
         let head_at_start = runtime.block_on(log.head()).map_err(Finding::unreadable)?;
         let stored =
@@ -118,7 +118,7 @@ impl Source {
     /// at the end.
     pub fn read(&mut self) -> Result<Option<Raw>, Finding> {
         self.progress.inc(1);
-        let mut pair = Pair::default();
+        let mut pair = RawEntry::default();
         let has_entry = match &mut self.kind {
             SourceKind::Log(stored) => return stored.next(),
             SourceKind::Export(reader) => reader.read(&mut pair)?,
@@ -150,6 +150,6 @@ impl StoredLog {
             return Ok(None);
         };
         self.last_position = stored_position;
-        Ok(Some(Raw { stored_position: Some(stored_position), pair: Pair { entry, payload } }))
+        Ok(Some(Raw { stored_position: Some(stored_position), pair: RawEntry { entry, payload } }))
     }
 }

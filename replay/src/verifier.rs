@@ -19,7 +19,7 @@ use strongroom_domain::{
     Asset, Event, RecordedEntry, State, Tokens, audit::VerifiedState, charter::CharterInForce,
     signer::SignerEvent,
 };
-use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::Pair};
+use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
 
 /// The result for a log without faults.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -84,7 +84,7 @@ impl Verifier {
 
     /// Checks the next entry. Must not be called again after an error.
     pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), Finding> {
-        let pair = Pair { entry: entry.to_vec(), payload: payload.to_vec() };
+        let pair = RawEntry { entry: entry.to_vec(), payload: payload.to_vec() };
         let prepared = Prepared::of(Raw { stored_position: None, pair }, Depth::Rules);
         self.check(&prepared).map_err(|stop| match stop {
             Stop::Chain(error) => error.into(),
@@ -161,7 +161,7 @@ impl Checker for Verifier {
 pub struct CheckedEntry<'a> {
     pub recorded: &'a RecordedEntry,
     pub verifier: &'a Verifier,
-    pair: &'a Pair,
+    pair: &'a RawEntry,
 }
 
 impl CheckedEntry<'_> {

@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{
     Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
-    export::{ExportError, Pair, Reader},
+    export::{ExportError, RawEntry, ExportReader},
 };
 use thiserror::Error;
 
@@ -474,8 +474,8 @@ pub fn read_copy(
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
     let mut verifier = LogVerifier::default();
-    for pair in Reader::new(BufReader::new(file)) {
-        let Pair { entry, payload } = match pair {
+    for pair in ExportReader::new(BufReader::new(file)) {
+        let RawEntry { entry, payload } = match pair {
             Err(ExportError::Truncated { .. }) => break,
             pair => pair?,
         };

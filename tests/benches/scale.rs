@@ -35,7 +35,7 @@ use strongroom_domain_testkit::{
     builders::vote,
     names::{ANN, BEN},
 };
-use strongroom_eventlog::{export::Reader, leaf_hash};
+use strongroom_eventlog::{export::ExportReader, leaf_hash};
 use strongroom_long_log::{Size, Workload, live_a_year, write};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
@@ -103,7 +103,7 @@ async fn store(to: &Path, size: Size) {
     let (made, out) = std::io::pipe().unwrap();
     let writing = std::thread::spawn(move || write(BufWriter::new(out), SEED, size));
     let log = SqliteLog::open(to).unwrap();
-    let mut pairs = Reader::new(BufReader::new(made)).map(Result::unwrap);
+    let mut pairs = ExportReader::new(BufReader::new(made)).map(Result::unwrap);
     loop {
         let entries: Vec<_> = pairs.by_ref().take(GROUP).collect();
         if entries.is_empty() {

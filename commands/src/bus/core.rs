@@ -5,7 +5,7 @@ use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request,
 use crate::LogClock;
 use std::{collections::HashSet, io};
 use strongroom_domain::{Actor, Command, Event, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp};
-use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
+use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::RawEntry, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;
 
@@ -141,7 +141,7 @@ impl Core {
         time: Timestamp,
         command: Command,
         events: Vec<(Stream, Event)>,
-    ) -> Result<Pair, CommandError> {
+    ) -> Result<RawEntry, CommandError> {
         let payload = RecordedEntry::payload(&command, &events);
         let payload = payload.map_err(|error| self.stop(error.to_string()))?;
         if payload.len() > PAYLOAD_LIMIT {
@@ -167,7 +167,7 @@ impl Core {
         }
         let evolved = self.state.evolve(&recorded);
         evolved.map_err(|error| self.stop(format!("a decision can't be applied: {error}")))?;
-        Ok(Pair { entry: bytes, payload })
+        Ok(RawEntry { entry: bytes, payload })
     }
 
     /// Stops the bus until the server is restarted.

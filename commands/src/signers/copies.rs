@@ -10,7 +10,7 @@ use strongroom_domain::{
     protocol::{SignerRequest, SignerResponse, SignedHead},
     statement,
 };
-use strongroom_eventlog::{Chain, export::Writer};
+use strongroom_eventlog::{HashChain, export::ExportWriter};
 use strongroom_transport::TlsKey;
 use tokio::{
     sync::watch,
@@ -119,12 +119,12 @@ impl SignerCopies {
         &self,
         claim: &SignerClaim,
         last: Head,
-        out: &mut Writer<impl Write>,
+        out: &mut ExportWriter<impl Write>,
     ) -> Result<(), String> {
         let peer = self.peers.iter().find(|peer| peer.signer == claim.signer);
         let link = self.connect(peer.ok_or("it is not configured")?).await?;
         let claimed = claim.signed.head;
-        let mut chain = Chain::resume(last);
+        let mut chain = HashChain::resume(last);
         while chain.head().position < claimed.position {
             let after = chain.head().position.get();
             let entries = match link.ask(&SignerRequest::Read { after }).await {

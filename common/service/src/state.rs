@@ -8,7 +8,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_secrets::{SealError, Sealer, Secret};
 use strongroom_store::{
-    Change, KeyValues, KeyValuesError, LogLocation, OpenError, Options, StoredValue,
+    Change, KeyValues, KeyValuesError, LogLocation, OpenError, StoreOptions, StoredValue,
 };
 use strongroom_worker::StepError;
 use zeroize::Zeroizing;
@@ -72,7 +72,7 @@ impl ServerState {
     /// The log must have been opened before. `file` is used if it isn't on PostgreSQL.
     pub async fn open(
         log: &LogLocation,
-        options: &Options,
+        options: &StoreOptions,
         file: &Path,
         sealer: Arc<Sealer>,
     ) -> Result<Self, StateError> {
@@ -88,7 +88,7 @@ impl ServerState {
     pub async fn in_directory(directory: &Path, sealer: Arc<Sealer>) -> Result<Self, StateError> {
         // The location only selects SQLite: `log.db` is never opened.
         let location = LogLocation::Sqlite(directory.join("log.db"));
-        Self::open(&location, &Options::default(), &directory.join("state.db"), sealer).await
+        Self::open(&location, &StoreOptions::default(), &directory.join("state.db"), sealer).await
     }
 
     /// Takes over what the server kept in a file before its log was moved to PostgreSQL. Otherwise used invitations would
@@ -96,7 +96,7 @@ impl ServerState {
     /// The file is renamed last, so after a crash the next start does all of this again.
     async fn adopt(&self, file: &Path) -> Result<(), StateError> {
         let old = LogLocation::Sqlite(file.to_owned());
-        let old = old.key_values(&Options::default(), file).await?;
+        let old = old.key_values(&StoreOptions::default(), file).await?;
         // Passkeys can't be used with another secret for names.
         for secret in old.list(SECRET_PREFIX).await? {
             let existing = self.values.get(&secret.key).await?;

@@ -7,7 +7,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{
     AddCheckpoint, Frontier, KeyName, LogKeys, Note, Tile, Tiles, TreeHead, WitnessKey,
-    export::Pair,
+    export::RawEntry,
     leaf_hash,
     tree::{consistency_tiles, prove_consistency},
     witness::accept,
@@ -30,7 +30,7 @@ pub fn signer_witness(log: LogId, n: u8) -> WitnessKey {
 }
 
 /// The size and root of the Merkle tree over these entries.
-pub fn tree_head(entries: &[Pair]) -> TreeHead {
+pub fn tree_head(entries: &[RawEntry]) -> TreeHead {
     let mut frontier = Frontier::new();
     for pair in entries {
         frontier.push(leaf_hash(&pair.entry), |_, _, _| {});
@@ -74,7 +74,7 @@ fn external_witness_key(name: &str, algorithm: WitnessAlgorithm) -> WitnessKey {
 /// the governance configuration, and the time at which it cosigns.
 pub fn externally_cosigned(
     state: &State,
-    entries: &[Pair],
+    entries: &[RawEntry],
     witnesses: impl IntoIterator<Item = (usize, Timestamp)>,
 ) -> Note {
     let charter = state.charter.in_force().unwrap();
@@ -88,7 +88,7 @@ pub fn externally_cosigned(
 }
 
 /// Proves that the tree over `entries` extends the tree over the first `old` of them (RFC 6962).
-pub fn consistency_proof(entries: &[Pair], old: u64) -> Vec<Digest> {
+pub fn consistency_proof(entries: &[RawEntry], old: u64) -> Vec<Digest> {
     let with_hashes = |tile: Tile| {
         let subtrees = entries.chunks(256_usize.pow(tile.level.into()));
         let first = usize::try_from(tile.index).unwrap() * 256;

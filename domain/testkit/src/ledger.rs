@@ -11,7 +11,7 @@ use strongroom_domain::{
     policy::Policy,
     statement::Answer,
 };
-use strongroom_eventlog::{EntryRef, Payload, export::Pair, leaf_hash};
+use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 
 const DEFAULT_ACTOR: &str = "somebody";
 
@@ -40,7 +40,7 @@ pub struct TestLedger {
     /// The decoded entries, except those of [`Self::force_payload`].
     pub history: Vec<RecordedEntry>,
     /// The entries as they are stored and sent.
-    pub entries: Vec<Pair>,
+    pub entries: Vec<RawEntry>,
     /// The clock that dates entries.
     pub now: Timestamp,
     /// How far the clock advances before each executed command, in microseconds. Zero by default.
@@ -53,15 +53,15 @@ pub struct TestLedger {
 }
 
 /// Encodes the entry that follows `before`.
-pub fn encode_entry(before: Head, time: Timestamp, actor: &str, payload: Vec<u8>) -> Pair {
+pub fn encode_entry(before: Head, time: Timestamp, actor: &str, payload: Vec<u8>) -> RawEntry {
     let position = before.position.next().unwrap();
     let payload_root = Payload::parse(&payload).unwrap().root();
     let entry = EntryRef { position, time, actor, payload_root, prev: before.leaf };
-    Pair { entry: entry.encode().unwrap(), payload }
+    RawEntry { entry: entry.encode().unwrap(), payload }
 }
 
 /// Decodes an entry as signers do.
-pub fn decode_entry(Pair { entry, payload }: &Pair) -> RecordedEntry {
+pub fn decode_entry(RawEntry { entry, payload }: &RawEntry) -> RecordedEntry {
     let recorded =
         RecordedEntry::read(&EntryRef::parse(entry).unwrap(), leaf_hash(entry), payload).unwrap();
     let streams: Vec<_> = recorded.events.iter().map(|(stream, _)| *stream).collect();
@@ -153,7 +153,7 @@ impl TestLedger {
     }
 
     /// Appends an encoded entry, which must be valid and follow the head.
-    pub fn apply(&mut self, entry: Pair) {
+    pub fn apply(&mut self, entry: RawEntry) {
         let recorded = decode_entry(&entry);
         if self.is_honest {
             self.audited.extend(&recorded).unwrap();

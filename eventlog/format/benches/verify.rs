@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use sha2::{Digest as _, Sha256};
-use strongroom_eventlog::{Chain, Digest, EntryRef, Payload, Position, Timestamp, leaf_hash};
+use strongroom_eventlog::{HashChain, Digest, EntryRef, Payload, Position, Timestamp, leaf_hash};
 use uuid::Uuid;
 
 const ENTRIES: u64 = 1_000_000;
@@ -80,7 +80,7 @@ fn verification(c: &mut Criterion) {
     group.bench_function("Chain::extend", |b| {
         b.iter_custom(|times| {
             repeated(times, || {
-                let mut chain = Chain::start();
+                let mut chain = HashChain::start();
                 over_the_log(|entry, payload| {
                     black_box(chain.extend(entry, payload).unwrap());
                 })
@@ -102,7 +102,7 @@ fn verification(c: &mut Criterion) {
 /// Both sides take turns with the same parts, so noise affects both.
 fn ratio(_: &mut Criterion) {
     let mut log = Growing { position: Position::START, prev: Digest::ZERO };
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let mut bare = Duration::ZERO;
     let mut verified = Duration::ZERO;
     let mut parsed = Duration::ZERO;

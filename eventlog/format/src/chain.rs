@@ -91,12 +91,12 @@ impl ChainError {
 
 /// Verifies a log entry by entry.
 #[derive(Debug, Clone, Copy)]
-pub struct Chain {
+pub struct HashChain {
     head: Head,
     time: Timestamp,
 }
 
-impl Chain {
+impl HashChain {
     /// Starts before the first entry.
     pub const fn start() -> Self {
         Self::resume(Head::EMPTY)
@@ -137,7 +137,7 @@ impl Chain {
         Ok(entry)
     }
 
-    /// Like [`Chain::extend`], for a caller that has already hashed, for example on another thread.
+    /// Like [`HashChain::extend`], for a caller that has already hashed, for example on another thread.
     /// `leaf` must be the leaf of the bytes from which `entry` was read, and `payload_root` the
     /// root of its payload.
     pub fn extend_hashed(

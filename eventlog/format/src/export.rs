@@ -23,19 +23,19 @@ pub enum ExportError {
 
 /// An entry and its payload, as unverified bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pair {
+pub struct RawEntry {
     pub entry: Vec<u8>,
     pub payload: Vec<u8>,
 }
 
 #[derive(Debug)]
-pub struct Writer<W> {
+pub struct ExportWriter<W> {
     out: W,
     /// The number of lines written.
     line: u64,
 }
 
-impl<W: Write> Writer<W> {
+impl<W: Write> ExportWriter<W> {
     /// `out` should be buffered.
     pub const fn new(out: W) -> Self {
         Self { out, line: 0 }
@@ -67,19 +67,19 @@ impl<W: Write> Writer<W> {
 
 /// Reads an export. Keeps only one entry and its payload in memory.
 #[derive(Debug)]
-pub struct Reader<R> {
+pub struct ExportReader<R> {
     input: R,
     /// The number of lines read.
     line: u64,
 }
 
-impl<R: BufRead> Reader<R> {
+impl<R: BufRead> ExportReader<R> {
     pub const fn new(input: R) -> Self {
         Self { input, line: 0 }
     }
 
     /// Replaces `pair` with the next entry and payload. Returns `false` at the end of the file.
-    pub fn read(&mut self, pair: &mut Pair) -> Result<bool, ExportError> {
+    pub fn read(&mut self, pair: &mut RawEntry) -> Result<bool, ExportError> {
         if !self.read_line(&mut pair.entry, ENTRY_LIMIT)? {
             return Ok(false);
         }
@@ -108,11 +108,11 @@ impl<R: BufRead> Reader<R> {
     }
 }
 
-impl<R: BufRead> Iterator for Reader<R> {
-    type Item = Result<Pair, ExportError>;
+impl<R: BufRead> Iterator for ExportReader<R> {
+    type Item = Result<RawEntry, ExportError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut pair = Pair::default();
+        let mut pair = RawEntry::default();
         self.read(&mut pair).map(|more| more.then_some(pair)).transpose()
     }
 }

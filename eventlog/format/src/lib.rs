@@ -31,7 +31,7 @@
 //! # Where to start
 //!
 //! - [`Entry`] and [`Payload`]: what the log consists of
-//! - [`Chain`]: verifies entries, one after another
+//! - [`HashChain`]: verifies entries, one after another
 //! - [`tree`]: proves that an entry is in a log, and that a log only grew
 //! - [`Checkpoint`] and [`LogKeys`]: how a log signs its tree
 //! - [`WitnessPolicy`] and [`witness`]: who else must have signed it
@@ -58,7 +58,7 @@ pub mod tree;
 mod verifier_key;
 pub mod witness;
 
-pub use chain::{Chain, ChainError, Head, HeadError};
+pub use chain::{HashChain, ChainError, Head, HeadError};
 pub use checkpoint::{Checkpoint, CheckpointError};
 pub use entry::{ENTRY_LIMIT, Entry, EntryError, EntryRef, MAX_INTEGER, PAYLOAD_LIMIT};
 pub use hash::{Digest, DigestError, leaf_hash, node_hash, record_commitment};

@@ -9,9 +9,9 @@
 )]
 
 use proptest::prelude::*;
-use strongroom_eventlog::export::{ExportError, Pair, Reader, Writer};
+use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader, ExportWriter};
 use strongroom_eventlog::{
-    Chain, Digest, ENTRY_LIMIT, Entry, EntryError, Head, MAX_INTEGER, PAYLOAD_LIMIT, Position,
+    HashChain, Digest, ENTRY_LIMIT, Entry, EntryError, Head, MAX_INTEGER, PAYLOAD_LIMIT, Position,
     Timestamp, leaf_hash,
 };
 
@@ -177,7 +177,7 @@ fn a_chain_resumes_from_a_head() {
     let head = Head { position: Position::FIRST, leaf: leaf_hash(&sample().encode().unwrap()) };
     let second = Entry { position: Position::new(2).unwrap(), prev: head.leaf, ..sample() };
     let entry = second.encode().unwrap();
-    let mut chain = Chain::resume(head);
+    let mut chain = HashChain::resume(head);
     assert!(chain.extend(&entry, b"[2]").is_err());
     assert!(chain.extend(&entry, b"[1]").is_ok());
     assert_eq!(chain.head(), Head { position: second.position, leaf: leaf_hash(&entry) });
@@ -185,7 +185,7 @@ fn a_chain_resumes_from_a_head() {
 
 #[test]
 fn a_refused_entry_changes_nothing() {
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let first = sample().encode().unwrap();
     assert!(chain.extend(&first, b"wrong").is_err());
     assert!(chain.extend(&first, b"[2]").is_err());
@@ -195,18 +195,18 @@ fn a_refused_entry_changes_nothing() {
 
 #[test]
 fn an_export_is_read_back_and_bounded() {
-    let pair = Pair { entry: sample().encode().unwrap(), payload: vec![b'x'; PAYLOAD_LIMIT] };
-    let mut writer = Writer::new(Vec::new());
+    let pair = RawEntry { entry: sample().encode().unwrap(), payload: vec![b'x'; PAYLOAD_LIMIT] };
+    let mut writer = ExportWriter::new(Vec::new());
     writer.write(&pair.entry, &pair.payload).unwrap();
     assert!(matches!(writer.write(b"e", b"two\nlines"), Err(ExportError::Newline { line: 4 })));
     let long = vec![b'x'; PAYLOAD_LIMIT + 1];
     assert!(matches!(writer.write(b"e", &long), Err(ExportError::TooLong { line: 6, .. })));
 
-    let mut writer = Writer::new(Vec::new());
+    let mut writer = ExportWriter::new(Vec::new());
     writer.write(&pair.entry, &pair.payload).unwrap();
     let bytes = writer.finish().unwrap();
-    assert_eq!(Reader::new(&*bytes).collect::<Result<Vec<_>, _>>().unwrap(), [pair]);
-    let read = |bytes: &[u8]| Reader::new(bytes).next().unwrap().unwrap_err();
+    assert_eq!(ExportReader::new(&*bytes).collect::<Result<Vec<_>, _>>().unwrap(), [pair]);
+    let read = |bytes: &[u8]| ExportReader::new(bytes).next().unwrap().unwrap_err();
     assert!(matches!(read(&bytes[..bytes.len() - 1]), ExportError::Truncated { line: 2 }));
     assert!(matches!(read(b"e\n"), ExportError::Truncated { line: 2 }));
     assert!(matches!(read(b"e"), ExportError::Truncated { line: 1 }));

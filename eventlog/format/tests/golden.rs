@@ -12,9 +12,9 @@
 
 use std::process::Command;
 
-use strongroom_eventlog::export::{Pair, Reader, Writer};
+use strongroom_eventlog::export::{RawEntry, ExportReader, ExportWriter};
 use strongroom_eventlog::{
-    Chain, ChainError, Digest, Entry, Payload, Position, Timestamp, leaf_hash,
+    HashChain, ChainError, Digest, Entry, Payload, Position, Timestamp, leaf_hash,
 };
 
 const LOG: &str = include_str!("golden/log.jsonl");
@@ -27,7 +27,7 @@ const TIMES: [u64; 5] = [START, START, START + 1, START + 999_999, START + 86_40
 
 /// The entries, made again from their payloads.
 fn golden_entries() -> Vec<Entry> {
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let mut entries = Vec::new();
     for (pair, micros) in pairs().iter().zip(TIMES) {
         let entry = Entry {
@@ -43,12 +43,12 @@ fn golden_entries() -> Vec<Entry> {
     entries
 }
 
-fn pairs() -> Vec<Pair> {
-    Reader::new(LOG.as_bytes()).collect::<Result<_, _>>().unwrap()
+fn pairs() -> Vec<RawEntry> {
+    ExportReader::new(LOG.as_bytes()).collect::<Result<_, _>>().unwrap()
 }
 
-fn export(pairs: &[Pair]) -> Vec<u8> {
-    let mut writer = Writer::new(Vec::new());
+fn export(pairs: &[RawEntry]) -> Vec<u8> {
+    let mut writer = ExportWriter::new(Vec::new());
     for pair in pairs {
         writer.write(&pair.entry, &pair.payload).unwrap();
     }
@@ -56,8 +56,8 @@ fn export(pairs: &[Pair]) -> Vec<u8> {
 }
 
 /// Verifies a log. After a gap, it looks for the missing entry.
-fn verify(pairs: &[Pair]) -> Result<Digest, ChainError> {
-    let mut chain = Chain::start();
+fn verify(pairs: &[RawEntry]) -> Result<Digest, ChainError> {
+    let mut chain = HashChain::start();
     for (index, pair) in pairs.iter().enumerate() {
         chain
             .extend(&pair.entry, &pair.payload)
@@ -83,7 +83,7 @@ fn the_parser_reads_the_golden_bytes() {
 
 #[test]
 fn the_golden_leaves_match() {
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let leaves = pairs().iter().fold(String::new(), |leaves, pair| {
         chain.extend(&pair.entry, &pair.payload).unwrap();
         format!("{leaves}{}\n", chain.head().leaf)
@@ -112,7 +112,7 @@ fn the_golden_entries_are_plain_json_in_their_field_order() {
 fn each_kind_of_damage_has_its_own_error() {
     let good = pairs();
     assert_eq!(verify(&good).unwrap().to_string(), LEAVES.lines().last().unwrap());
-    let damaged = |damage: fn(&mut Vec<Pair>)| {
+    let damaged = |damage: fn(&mut Vec<RawEntry>)| {
         let mut pairs = good.clone();
         damage(&mut pairs);
         verify(&pairs).unwrap_err()
@@ -142,14 +142,14 @@ fn each_kind_of_damage_has_its_own_error() {
     assert!(matches!(error, ChainError::TimeBackwards { position, .. } if position == at(5)));
 }
 
-fn change(log: &mut [Pair], index: usize, from: &str, to: &str) {
+fn change(log: &mut [RawEntry], index: usize, from: &str, to: &str) {
     let entry = String::from_utf8(log[index].entry.clone()).unwrap();
     assert!(entry.contains(from));
     log[index].entry = entry.replace(from, to).into_bytes();
 }
 
 /// Runs an auditor's script on an export. Returns whether it succeeds, and its output.
-fn python(script: &str, pairs: &[Pair]) -> (bool, String) {
+fn python(script: &str, pairs: &[RawEntry]) -> (bool, String) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log.jsonl");
     std::fs::write(&path, export(pairs)).unwrap();
@@ -179,7 +179,7 @@ fn the_auditors_script_refuses_an_empty_file() {
 
 #[test]
 fn the_auditors_scripts_find_each_kind_of_damage() {
-    type Damage = fn(&mut Vec<Pair>);
+    type Damage = fn(&mut Vec<RawEntry>);
     let damages: [(Damage, &str); 5] = [
         (|log| drop(log.remove(2)), "entry 3: position is 4"),
         (|log| log.swap(1, 3), "entry 2: position is 4"),

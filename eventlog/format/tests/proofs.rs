@@ -12,7 +12,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
-use strongroom_eventlog::export::Reader;
+use strongroom_eventlog::export::ExportReader;
 use strongroom_eventlog::tree::{prove_consistency, prove_inclusion};
 use strongroom_eventlog::witness::{SIZE_CONTENT_TYPE, accept};
 use strongroom_eventlog::{
@@ -57,7 +57,7 @@ fn policy() -> WitnessPolicy {
 }
 
 fn pairs() -> Vec<(Vec<u8>, Vec<u8>)> {
-    let pairs = Reader::new(LOG.as_bytes()).map(Result::unwrap);
+    let pairs = ExportReader::new(LOG.as_bytes()).map(Result::unwrap);
     pairs.map(|pair| (pair.entry, pair.payload)).collect()
 }
 

@@ -3,7 +3,7 @@
 
 use strongroom_eventlog::{Head, Position, leaf_hash};
 use strongroom_store::{
-    BoxFuture, OpenError, Options, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
+    BoxFuture, OpenError, StoreOptions, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
 };
 
 use super::connect;
@@ -19,7 +19,7 @@ pub struct KurrentAudit {
 impl KurrentAudit {
     /// Reads the URL and the password file, which is the only option that is used. Connects when
     /// something is read.
-    pub fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         Ok(Self { connection: connect(url, options)? })
     }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_eventlog::{Digest, Position, Tile};
 use strongroom_store::ReadError;
-use strongroom_store::backend::{CompletedHashes, Source, Subtree, check_width};
+use strongroom_store::backend::{CompletedHashes, TileSource, Subtree, check_width};
 
 /// Where an outcome is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,12 +54,12 @@ impl Index {
             self.leaves.iter().skip(from).take(width).copied().collect()
         };
         let durable = u64::try_from(self.leaves.len()).ok().and_then(Position::new);
-        let hashes = match Source::of(tile, durable.unwrap_or(Position::START))? {
-            Source::LeafTile { index, width } => leaves(index.saturating_mul(256), width),
-            Source::Entries { first, width } => {
+        let hashes = match TileSource::of(tile, durable.unwrap_or(Position::START))? {
+            TileSource::LeafTile { index, width } => leaves(index.saturating_mul(256), width),
+            TileSource::Entries { first, width } => {
                 leaves(first.previous().map_or(0, Position::get), width)
             }
-            Source::Subtrees { level, first, width } => {
+            TileSource::Subtrees { level, first, width } => {
                 let from = self.subtrees.range((level, first)..).take(width);
                 from.map(|(_, hash)| *hash).collect()
             }

@@ -43,7 +43,7 @@ use std::sync::{Arc, RwLock};
 
 use strongroom_store::backend::{AppendQueue, Sequencer, SplitLog, Tip};
 use strongroom_store::{
-    Append, AppendError, AppendLog, Appended, BoxFuture, OpenError, Options, Password, ReadLog,
+    Append, AppendError, AppendLog, Appended, BoxFuture, OpenError, StoreOptions, Password, ReadLog,
 };
 
 use address::Address;
@@ -67,7 +67,7 @@ impl KurrentLog {
     /// tokio runtime, which then also writes.
     ///
     /// Uses the options `queue`, `batch` and `password_file`.
-    pub async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let connection = connect(url, options)?;
         let stream = connection.address.stream.clone();
         let mut refusals = Refusals::of(&stream);
@@ -90,7 +90,7 @@ impl KurrentLog {
     }
 }
 
-fn connect(url: &str, options: &Options) -> Result<Connection, OpenError> {
+fn connect(url: &str, options: &StoreOptions) -> Result<Connection, OpenError> {
     let password = options.password_file.as_deref().map(Password::read).transpose()?;
     Connection::new(Address::parse(url)?, password.as_ref())
 }

@@ -1,7 +1,7 @@
 //! Reads and verifies the whole log when it is opened. A stream from which the server may delete
 //! entries is refused. An *outcome* is the answer to a request with an idempotency key, stored for its repetitions.
 
-use strongroom_eventlog::{Chain, ChainError, Position};
+use strongroom_eventlog::{HashChain, ChainError, Position};
 use strongroom_store::{ReadError, backend::Tree};
 
 use super::connection::{Connection, ReadFailure};
@@ -16,7 +16,7 @@ const DELETES_EVENTS: [&str; 3] = ["$maxCount", "$maxAge", "$tb"];
 pub(super) struct Rebuilt {
     pub(super) index: Index,
     pub(super) tree: Tree,
-    pub(super) chain: Chain,
+    pub(super) chain: HashChain,
 }
 
 /// Refuses a stream that was deleted or truncated, or from which the server deletes events.
@@ -42,7 +42,7 @@ impl Rebuilt {
     /// Reads and verifies all entries.
     pub(super) async fn read(connection: &Connection) -> Result<Self, ReadError> {
         let mut rebuilt =
-            Self { index: Index::default(), tree: Tree::new(), chain: Chain::start() };
+            Self { index: Index::default(), tree: Tree::new(), chain: HashChain::start() };
         let mut retries_left = connection.address.retries;
         loop {
             let before = rebuilt.chain.head();

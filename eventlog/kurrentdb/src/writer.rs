@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_eventlog::Position;
-use strongroom_store::backend::{Batch, Checked, OutcomesByKey, Sequencer};
+use strongroom_store::backend::{Batch, CheckedAppend, OutcomesByKey, Sequencer};
 use strongroom_store::{AppendError, Idempotency, ReadError};
 
 use super::connection::AppendFailure;
@@ -30,7 +30,7 @@ pub(super) struct StreamWriter {
 }
 
 /// Refuses an append that no server accepts in one call, because several calls are not atomic.
-pub(super) fn check_size(checked: &Checked) -> Result<(), AppendError> {
+pub(super) fn check_size(checked: &CheckedAppend) -> Result<(), AppendError> {
     let bytes = approximate_bytes(checked);
     if bytes <= MAX_APPEND_BYTES {
         return Ok(());
@@ -41,7 +41,7 @@ pub(super) fn check_size(checked: &Checked) -> Result<(), AppendError> {
     Err(AppendError::Invalid { reason })
 }
 
-fn approximate_bytes(checked: &Checked) -> usize {
+fn approximate_bytes(checked: &CheckedAppend) -> usize {
     let entries: usize =
         checked.rows.iter().map(|row| row.payload.len() + EVENT_OVERHEAD_BYTES).sum();
     // The answer is stored as base64.

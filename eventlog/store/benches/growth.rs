@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use cluster::Cluster;
 use strongroom_store::{
-    AppendLog, LogLocation, Options, Position, ReadLog, consistency, inclusion,
+    AppendLog, LogLocation, StoreOptions, Position, ReadLog, consistency, inclusion,
 };
 use tokio::runtime::Runtime;
 use uuid::Uuid;
@@ -38,7 +38,7 @@ const HOUR: Duration = Duration::from_hours(1);
 struct Place {
     runtime: Runtime,
     kind: Kind,
-    options: Options,
+    options: StoreOptions,
 }
 
 enum Kind {
@@ -189,7 +189,7 @@ fn main() {
     let postgres = Place {
         runtime: Runtime::new().unwrap(),
         kind: Kind::Postgres(Cluster::start()),
-        options: Options::default(),
+        options: StoreOptions::default(),
     };
     let short: Vec<_> = sizes().into_iter().filter(|size| *size <= 1_000_000).collect();
     postgres.measure("PostgreSQL", &short, rounds);
@@ -197,7 +197,7 @@ fn main() {
     let sqlite = Place {
         runtime: Runtime::new().unwrap(),
         kind: Kind::Sqlite { first: path.to_owned(), again: temporary.path().to_owned() },
-        options: Options::default(),
+        options: StoreOptions::default(),
     };
     sqlite.measure("SQLite", &sizes(), rounds);
 }

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use cluster::Cluster;
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
-use strongroom_store::{Options, Position, PostgresLog, ReadLog};
+use strongroom_store::{StoreOptions, Position, PostgresLog, ReadLog};
 use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 
@@ -68,7 +68,7 @@ struct Sum {
 
 impl Pair {
     async fn open(url: &str) -> Self {
-        let log = PostgresLog::open(url, &Options::default()).await.unwrap();
+        let log = PostgresLog::open(url, &StoreOptions::default()).await.unwrap();
         let mut bare = PgConnection::connect(url).await.unwrap();
         sqlx::query(BARE).execute(&mut bare).await.unwrap();
         Self { log, bare }

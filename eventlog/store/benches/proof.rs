@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, params};
-use strongroom_store::ledger::{Digest, Frontier, export::Pair, leaf_hash};
+use strongroom_store::ledger::{Digest, Frontier, export::RawEntry, leaf_hash};
 use strongroom_store::{Head, Position, SqliteLog, consistency, inclusion};
 use strongroom_store_testkit::entry_after;
 use tokio::runtime::Runtime;
@@ -61,7 +61,7 @@ fn make(path: &Path, size: u64) {
     let mut prev = leaf_hash(b"before");
     for number in size - TAIL + 1..=size {
         let last = Head { position: Position::new(number - 1).unwrap(), leaf: prev };
-        let Pair { entry, payload } = entry_after(last, b"[1]".to_vec());
+        let RawEntry { entry, payload } = entry_after(last, b"[1]".to_vec());
         prev = leaf_hash(&entry);
         let number = i64::try_from(number).unwrap();
         db.execute("INSERT INTO entries VALUES (?1, ?2, ?3)", params![number, entry, payload])

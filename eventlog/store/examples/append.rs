@@ -1,7 +1,7 @@
 //! Appends entries with one event each to a log: `append LOCATION STREAM COUNT`. For tests that can't
 //! link this crate (`tests/postgres-es`).
 
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 use strongroom_store_testkit::append_payloads;
 
 #[tokio::main]
@@ -10,7 +10,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [location, stream, count] = arguments.as_slice() else {
         return Err("usage: append LOCATION STREAM COUNT".into());
     };
-    let log = location.parse::<LogLocation>()?.open(&Options::default()).await?;
+    let log = location.parse::<LogLocation>()?.open(&StoreOptions::default()).await?;
     for number in 0..count.parse::<u32>()? {
         let event = format!(r#"["{stream}","transfer.requested",{{"after":"event {number}"}}]"#);
         let payload = format!(r#"[{{"request":{number}}},{event}]"#).into_bytes();

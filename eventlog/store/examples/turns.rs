@@ -20,7 +20,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use strongroom_store::{AppendLog, LogLocation, Options, Position, inclusion};
+use strongroom_store::{AppendLog, LogLocation, StoreOptions, Position, inclusion};
 use tokio::runtime::Runtime;
 use workload::Done;
 
@@ -70,7 +70,7 @@ fn main() {
         location.parse().unwrap()
     };
     let runtime = Runtime::new().unwrap();
-    let log = runtime.block_on(location.open(&Options::default())).unwrap();
+    let log = runtime.block_on(location.open(&StoreOptions::default())).unwrap();
     for line in std::io::stdin().lines() {
         let line = line.unwrap();
         let (what, number) = line.split_once(' ').unwrap();

@@ -4,7 +4,7 @@
 //! decided. If another append came first, it is a conflict, and nothing is stored. An append can also
 //! store the answer to its request. If the request is repeated, it gets that answer and no second entry.
 
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{Digest, Head, PAYLOAD_LIMIT, Position};
 
 /// The most entries in one append.
@@ -32,7 +32,7 @@ pub struct Idempotency {
 pub struct Append {
     /// Their bytes are stored unchanged, and the first one names the log's last entry. At most
     /// [`ENTRIES_LIMIT`], and at most one if there is an idempotency key.
-    pub entries: Vec<Pair>,
+    pub entries: Vec<RawEntry>,
     /// For requests that the caller may repeat.
     pub idempotency: Option<Idempotency>,
 }

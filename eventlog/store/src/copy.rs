@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::BufRead;
 
-use strongroom_eventlog::export::{ExportError, Pair, Reader};
-use strongroom_eventlog::{Chain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
+use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader};
+use strongroom_eventlog::{HashChain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
 
 use crate::append::{Append, AppendError, Appended, Idempotency};
 use crate::log::{AppendLog, BoxFuture};
@@ -127,7 +127,7 @@ pub async fn catch_up(
 
 /// Appends entries that continue the target, and have no stored answers.
 pub async fn append_export(
-    export: Reader<impl BufRead>,
+    export: ExportReader<impl BufRead>,
     to: &dyn AppendLog,
     mut progress: impl FnMut(Position),
 ) -> Result<(), CopyError> {
@@ -165,7 +165,7 @@ async fn append_missing(
             after = row.stored_position;
             let answer = answers.remove(&after);
             outcomes += u64::from(answer.is_some());
-            writer.add(Pair { entry: row.entry, payload: row.payload }, answer).await?;
+            writer.add(RawEntry { entry: row.entry, payload: row.payload }, answer).await?;
         }
     }
     writer.finish().await?;
@@ -176,7 +176,7 @@ async fn append_missing(
 /// meanwhile.
 pub async fn check(from: &mut dyn RawLog) -> Result<Head, CopyError> {
     let end = from.head().await.map_err(CopyError::Source)?;
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let mut after = 0;
     while chain.head().position < end.position {
         let page = from.raw_after(after, PAGE_LIMIT).await.map_err(CopyError::Source)?;
@@ -247,7 +247,7 @@ struct TargetWriter<'a, P> {
     to: &'a dyn AppendLog,
     progress: P,
     /// The entries of the next batch, and their size.
-    entries: Vec<Pair>,
+    entries: Vec<RawEntry>,
     bytes: usize,
     /// The batches that are being written, the oldest one first.
     pending: VecDeque<BoxFuture<'static, Result<Appended, AppendError>>>,
@@ -259,7 +259,7 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
     }
 
     /// Adds an entry. One with an answer is an append of its own, because the answer has room for one position.
-    async fn add(&mut self, pair: Pair, answer: Option<Idempotency>) -> Result<(), CopyError> {
+    async fn add(&mut self, pair: RawEntry, answer: Option<Idempotency>) -> Result<(), CopyError> {
         if answer.is_some() || self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES {
             self.append(None).await?;
         }
@@ -342,7 +342,7 @@ async fn read_back(
     start: Head,
     mut add_leaf: impl FnMut(Digest),
 ) -> Result<Head, CopyError> {
-    let mut chain = Chain::resume(start);
+    let mut chain = HashChain::resume(start);
     while let Some(next) = chain.head().position.next() {
         let page = log.read_from(next, PAGE_LIMIT).await.map_err(CopyError::Target)?;
         if page.is_empty() {

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use strongroom_eventlog::export::{ExportError, Pair, Reader};
+use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader};
 use strongroom_eventlog::{Head, Position, leaf_hash};
 
 use crate::log::BoxFuture;
@@ -19,7 +19,7 @@ use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError};
 /// never acknowledged it.
 pub struct ExportFile {
     path: PathBuf,
-    reader: Reader<BufReader<File>>,
+    reader: ExportReader<BufReader<File>>,
     /// The position of the next entry in the file.
     next: i64,
 }
@@ -37,8 +37,8 @@ impl ExportFile {
     }
 
     /// Reads the next entry. Returns `None` at the end of the file.
-    fn next_pair(&mut self) -> Result<Option<Pair>, ReadError> {
-        let mut pair = Pair::default();
+    fn next_pair(&mut self) -> Result<Option<RawEntry>, ReadError> {
+        let mut pair = RawEntry::default();
         match self.reader.read(&mut pair) {
             Ok(true) => {
                 self.next += 1;
@@ -74,7 +74,7 @@ impl ExportFile {
         let mut bytes = 0;
         while page.len() < limit.min(PAGE_LIMIT) && bytes <= PAGE_BYTES {
             let stored_position = self.next;
-            let Some(Pair { entry, payload }) = self.next_pair()? else { break };
+            let Some(RawEntry { entry, payload }) = self.next_pair()? else { break };
             if stored_position > after {
                 bytes += entry.len() + payload.len();
                 page.push(RawRow { stored_position, entry, payload });
@@ -84,12 +84,12 @@ impl ExportFile {
     }
 }
 
-fn reader(path: &Path) -> Result<Reader<BufReader<File>>, OpenError> {
+fn reader(path: &Path) -> Result<ExportReader<BufReader<File>>, OpenError> {
     let file = File::open(path);
     let file = file.map_err(|error| {
         OpenError::Unavailable(format!("cannot read {}: {error}", path.display()))
     })?;
-    Ok(Reader::new(BufReader::new(file)))
+    Ok(ExportReader::new(BufReader::new(file)))
 }
 
 impl RawLog for ExportFile {
@@ -115,7 +115,7 @@ impl RawLog for ExportFile {
 mod tests {
     use std::io::Write;
 
-    use strongroom_eventlog::export::Writer;
+    use strongroom_eventlog::export::ExportWriter;
 
     use super::*;
     use crate::conformance::MemoryLog;
@@ -167,7 +167,7 @@ mod tests {
             other.append(append_after(other.head(), &["other"])).await.unwrap();
         }
         let path = folder.path().join("other.jsonl");
-        let mut writer = Writer::new(File::create(&path).unwrap());
+        let mut writer = ExportWriter::new(File::create(&path).unwrap());
         for record in other.read_from(Position::FIRST, 9).await.unwrap() {
             writer.write(&record.bytes, &record.payload).unwrap();
         }

@@ -72,7 +72,7 @@ pub use export_file::ExportFile;
 pub use key_values::{Change, KeyValues, KeyValuesError, StoredValue};
 pub use location::{LocationError, LogLocation};
 pub use log::{AppendLog, BoxFuture, RawLog, RawOutcome, RawRow, ReadLog, Subscription};
-pub use open::{OpenError, Options};
+pub use open::{OpenError, StoreOptions};
 pub use password::Password;
 pub use postgres::{PostgresAudit, PostgresLog};
 pub use proof::{consistency, inclusion, tree_head};
@@ -88,8 +88,8 @@ pub mod backend {
     pub use crate::log::SplitLog;
     pub use crate::read::Continuity;
     pub use crate::sequencer::{AppendQueue, Batch, OutcomesByKey, Sequencer};
-    pub use crate::tip::{Checked, Row, Tip};
-    pub use crate::tree::{CompletedHashes, Source, Subtree, Tree, check_width};
+    pub use crate::tip::{CheckedAppend, Row, Tip};
+    pub use crate::tree::{CompletedHashes, TileSource, Subtree, Tree, check_width};
 }
 
 pub use strongroom_eventlog::{self as ledger, Head, Position};

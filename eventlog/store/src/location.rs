@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::key_values::KeyValues;
 use crate::log::AppendLog;
 use crate::log::RawLog;
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::postgres::{PostgresAudit, PostgresKeyValues, PostgresLog};
 use crate::sqlite::SqliteLog;
 use crate::sqlite::audit::SqliteAudit;
@@ -53,7 +53,7 @@ impl LogLocation {
 
     /// Opens the log for appending, and creates it if there is none. Only one process can have it
     /// open.
-    pub async fn open(&self, options: &Options) -> Result<Arc<dyn AppendLog>, OpenError> {
+    pub async fn open(&self, options: &StoreOptions) -> Result<Arc<dyn AppendLog>, OpenError> {
         match self {
             Self::Sqlite(path) => {
                 let path = path.clone();
@@ -69,7 +69,7 @@ impl LogLocation {
 
     /// Opens the log for an audit, without checking it. Of the options only the password file is
     /// used.
-    pub async fn audit(&self, options: &Options) -> Result<Box<dyn RawLog>, OpenError> {
+    pub async fn audit(&self, options: &StoreOptions) -> Result<Box<dyn RawLog>, OpenError> {
         match self {
             Self::Sqlite(path) => {
                 let path = path.clone();
@@ -84,7 +84,7 @@ impl LogLocation {
     /// which must have the log's tables. Otherwise they are in `file`, which is created if needed.
     pub async fn key_values(
         &self,
-        options: &Options,
+        options: &StoreOptions,
         file: &Path,
     ) -> Result<Arc<dyn KeyValues>, OpenError> {
         if let Self::Postgres(url) = self {
@@ -240,7 +240,7 @@ mod tests {
     #[tokio::test]
     async fn a_log_on_kurrentdb_is_read_from_an_export() {
         let location = parsed("kurrentdb://localhost").unwrap();
-        let options = Options::default();
+        let options = StoreOptions::default();
         let opened = location.open(&options).await;
         let audited = location.audit(&options).await;
         for refused in [opened.err(), audited.err()] {
@@ -254,9 +254,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let location =
             parsed(&format!("sqlite:{}", folder.path().join("log.db").display())).unwrap();
-        let log = location.open(&Options::default()).await.unwrap();
+        let log = location.open(&StoreOptions::default()).await.unwrap();
         log.append(crate::conformance::append_after(log.head(), &["a"])).await.unwrap();
-        let mut audit = location.audit(&Options::default()).await.unwrap();
+        let mut audit = location.audit(&StoreOptions::default()).await.unwrap();
         assert_eq!(audit.head().await.unwrap(), log.head());
         assert_eq!(audit.raw_after(0, 10).await.unwrap().len(), 1);
         assert_eq!(audit.raw_after(1, 10).await.unwrap(), []);

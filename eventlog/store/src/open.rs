@@ -50,7 +50,7 @@ impl From<ReadError> for OpenError {
 
 /// How a log is used. The defaults answer each append as soon as possible.
 #[derive(Clone)]
-pub struct Options {
+pub struct StoreOptions {
     /// How many appends can wait. Further ones are refused immediately.
     pub queue: usize,
     /// How many appends can share one fsync.
@@ -64,7 +64,7 @@ pub struct Options {
     pub password_file: Option<PathBuf>,
 }
 
-impl Default for Options {
+impl Default for StoreOptions {
     fn default() -> Self {
         let max_commit_pause = Duration::ZERO;
         Self { queue: 4096, batch: 1024, max_commit_pause, readers: 4, password_file: None }

@@ -18,8 +18,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::append::{Append, AppendError, Appended, Idempotency, StoredOutcome};
 use crate::log::{BoxFuture, RawOutcome};
-use crate::open::Options;
-use crate::tip::{Checked, Row, Tip};
+use crate::open::StoreOptions;
+use crate::tip::{CheckedAppend, Row, Tip};
 use crate::tree::CompletedHashes;
 
 /// The reason why a log has stopped if its sequencer gave none, because it panicked.
@@ -53,7 +53,7 @@ struct SequencerReport {
 }
 
 struct QueuedAppend {
-    checked: Checked,
+    checked: CheckedAppend,
     caller: oneshot::Sender<AppendResult>,
 }
 
@@ -66,12 +66,12 @@ pub struct Sequencer {
     tip: Tip,
     max_appends: usize,
     max_pause: Duration,
-    /// The pause after the last batch. See [`Options::max_commit_pause`].
+    /// The pause after the last batch. See [`StoreOptions::max_commit_pause`].
     pause: Duration,
     /// An append that has left the queue, but is in no batch yet.
     next: Option<QueuedAppend>,
     /// The appends of the next batch.
-    appends: Vec<Checked>,
+    appends: Vec<CheckedAppend>,
     callers: Vec<oneshot::Sender<AppendResult>>,
 }
 
@@ -102,9 +102,9 @@ impl AppendQueue {
     pub fn append(
         &self,
         append: Append,
-        check: fn(&Checked) -> Result<(), AppendError>,
+        check: fn(&CheckedAppend) -> Result<(), AppendError>,
     ) -> BoxFuture<'static, AppendResult> {
-        let queued = Checked::new(append).and_then(|checked| {
+        let queued = CheckedAppend::new(append).and_then(|checked| {
             check(&checked)?;
             self.enqueue(checked)
         });
@@ -112,7 +112,7 @@ impl AppendQueue {
         Box::pin(async move { queued?.await.unwrap_or_else(|_| Err(queue.stopped())) })
     }
 
-    fn enqueue(&self, checked: Checked) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
+    fn enqueue(&self, checked: CheckedAppend) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
         let (caller, answer) = oneshot::channel();
         match self.requests.try_send(QueuedAppend { checked, caller }) {
             // If the sequencer ends at this very moment, it may never see the request.
@@ -151,7 +151,7 @@ impl Drop for SequencerThread {
 
 impl Sequencer {
     /// Begins after `tip`, the verified end of the log.
-    pub fn new(tip: Tip, options: &Options) -> (Self, AppendQueue) {
+    pub fn new(tip: Tip, options: &StoreOptions) -> (Self, AppendQueue) {
         let (sender, requests) = mpsc::channel(options.queue.max(1));
         let report = Arc::<SequencerReport>::default();
         let queue = AppendQueue { requests: sender, report: Arc::clone(&report), _thread: None };
@@ -191,7 +191,7 @@ impl Sequencer {
     }
 
     /// Adds queued appends to the next batch while their `weight` fits, but at least one. Returns how many it has then.
-    pub fn take_queued(&mut self, max_bytes: usize, weight: fn(&Checked) -> usize) -> usize {
+    pub fn take_queued(&mut self, max_bytes: usize, weight: fn(&CheckedAppend) -> usize) -> usize {
         let mut bytes: usize = self.appends.iter().map(weight).sum();
         while self.appends.len() < self.max_appends
             && let Some(request) = self.next.take().or_else(|| self.requests.try_recv().ok())
@@ -271,7 +271,7 @@ impl Batch {
         self.rows.is_empty() && self.outcomes.is_empty()
     }
 
-    fn add(&mut self, checked: Checked, answered: &mut OutcomesByKey) -> AppendResult {
+    fn add(&mut self, checked: CheckedAppend, answered: &mut OutcomesByKey) -> AppendResult {
         if let Some(request) = &checked.idempotency {
             request.check(answered.get(&request.name()).cloned())?;
         }

@@ -1,7 +1,7 @@
 //! Code for both SQL databases: it converts numbers and hashes from and to columns, and checks the rows that were read.
 //! Where a column and the entry contradict each other, the log is damaged.
 
-use strongroom_eventlog::{Chain, Digest, Head, Position, TreeHead};
+use strongroom_eventlog::{HashChain, Digest, Head, Position, TreeHead};
 
 use crate::append::StoredOutcome;
 use crate::log::RawRow;
@@ -116,7 +116,7 @@ impl RawPage {
 pub(crate) struct Tail {
     head_row: Head,
     /// `None` until the first page was read.
-    chain: Option<Chain>,
+    chain: Option<HashChain>,
 }
 
 impl Tail {
@@ -138,7 +138,7 @@ impl Tail {
         for record in page {
             let position = record.entry.position.previous().unwrap_or(Position::START);
             let before = Head { position, leaf: record.entry.prev };
-            let chain = self.chain.get_or_insert_with(|| Chain::resume(before));
+            let chain = self.chain.get_or_insert_with(|| HashChain::resume(before));
             chain.extend(&record.bytes, &record.payload)?;
         }
         Ok(())
@@ -146,9 +146,9 @@ impl Tail {
 
     /// Checks that the head row names the last verified entry, and that no entry follows it. `last_stored` is the
     /// greatest position in the table.
-    pub(crate) fn finish(self, last_stored: Option<i64>) -> Result<Chain, ReadError> {
+    pub(crate) fn finish(self, last_stored: Option<i64>) -> Result<HashChain, ReadError> {
         let row = self.head_row;
-        let chain = self.chain.unwrap_or_else(Chain::start);
+        let chain = self.chain.unwrap_or_else(HashChain::start);
         let last = chain.head();
         if row != last {
             let reason = format!(

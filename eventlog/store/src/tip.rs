@@ -2,8 +2,8 @@
 //! else appended after the caller had read the log, the caller must decide again. All backends
 //! share this code, which uses no storage.
 
-use strongroom_eventlog::export::Pair;
-use strongroom_eventlog::{Chain, EntryRef, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead};
+use strongroom_eventlog::export::RawEntry;
+use strongroom_eventlog::{HashChain, EntryRef, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead};
 
 use crate::append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
 use crate::tree::{CompletedHashes, Tree};
@@ -16,7 +16,7 @@ const ANSWER_OVERHEAD_BYTES: usize = 256;
 /// An append whose entries follow one another and match their payloads. The caller's thread checks
 /// this, so that the single thread that appends to the log has less to do.
 #[derive(Debug)]
-pub struct Checked {
+pub struct CheckedAppend {
     pub rows: Vec<Row>,
     pub idempotency: Option<Idempotency>,
     /// The entry before the first of these, as the first one names it. It must still be the log's
@@ -43,7 +43,7 @@ pub struct Tip {
     tree: Tree,
 }
 
-impl Checked {
+impl CheckedAppend {
     /// Checks what doesn't depend on the log's contents.
     pub fn new(append: Append) -> Result<Self, AppendError> {
         let Append { entries, idempotency } = append;
@@ -64,9 +64,9 @@ impl Checked {
         }
         let previous =
             entries.first().map_or(Ok(Head::EMPTY), |first| head_before(&first.entry))?;
-        let mut chain = Chain::resume(previous);
+        let mut chain = HashChain::resume(previous);
         let mut rows = Vec::with_capacity(entries.len());
-        for Pair { entry, payload } in entries {
+        for RawEntry { entry, payload } in entries {
             check_payload(&payload)?;
             let extended = chain.extend(&entry, &payload);
             extended.map_err(|error| AppendError::invalid(error.to_string()))?;
@@ -131,7 +131,7 @@ impl Tip {
     }
 
     /// Adds the append's entries if they follow the last one. Otherwise nothing changes.
-    pub fn extend(&mut self, checked: &Checked) -> Result<Appended, AppendError> {
+    pub fn extend(&mut self, checked: &CheckedAppend) -> Result<Appended, AppendError> {
         let Some(first) = checked.rows.first() else {
             // It only stores the answer to a refused request, which follows no entry.
             return Ok(Appended { head: self.head });

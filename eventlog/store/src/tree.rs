@@ -108,7 +108,7 @@ impl LeafTile {
 
 /// Where the hashes of a tile are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum TileSource {
     /// The first `width` hashes of a stored leaf tile.
     LeafTile { index: u64, width: usize },
     /// The tile isn't full yet, so its leaves are hashes of the `width` entries from `first` on.
@@ -117,7 +117,7 @@ pub enum Source {
     Subtrees { level: u8, first: u64, width: usize },
 }
 
-impl Source {
+impl TileSource {
     /// Finds out where `tile` is stored in a log with `durable` entries. Refuses a tile that
     /// reaches beyond them.
     pub fn of(tile: Tile, durable: Position) -> Result<Self, ReadError> {
@@ -211,12 +211,12 @@ mod tests {
     #[test]
     fn a_tile_beyond_the_log_is_refused_and_never_cut_short() {
         let durable = Position::new(300).unwrap();
-        let source = |level, index, width| Source::of(Tile { level, index, width }, durable);
-        assert_eq!(source(0, 0, 256), Ok(Source::LeafTile { index: 0, width: 256 }));
-        assert_eq!(source(0, 0, 7), Ok(Source::LeafTile { index: 0, width: 7 }));
+        let source = |level, index, width| TileSource::of(Tile { level, index, width }, durable);
+        assert_eq!(source(0, 0, 256), Ok(TileSource::LeafTile { index: 0, width: 256 }));
+        assert_eq!(source(0, 0, 7), Ok(TileSource::LeafTile { index: 0, width: 7 }));
         let first = Position::new(257).unwrap();
-        assert_eq!(source(0, 1, 44), Ok(Source::Entries { first, width: 44 }));
-        assert_eq!(source(1, 0, 1), Ok(Source::Subtrees { level: 1, first: 0, width: 1 }));
+        assert_eq!(source(0, 1, 44), Ok(TileSource::Entries { first, width: 44 }));
+        assert_eq!(source(1, 0, 1), Ok(TileSource::Subtrees { level: 1, first: 0, width: 1 }));
         for (level, index, width) in
             [(0, 1, 45), (0, 1, 0), (0, 2, 1), (1, 0, 2), (2, 0, 1), (63, 1, 1), (0, u64::MAX, 1)]
         {

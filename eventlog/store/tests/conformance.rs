@@ -1,6 +1,6 @@
 //! Runs the conformance suite, the tests that every backend must pass, on SQLite and in memory.
 
-use strongroom_store::{LogLocation, Options, SqliteLog};
+use strongroom_store::{LogLocation, StoreOptions, SqliteLog};
 use strongroom_store_testkit::MemoryLog;
 use strongroom_store_testkit::{append_after, as_object, durable_suite, key_values_suite, suite};
 
@@ -24,7 +24,7 @@ async fn sqlite_conforms() {
 async fn sqlite_conforms_with_one_append_a_batch() {
     let directory = tempfile::tempdir().unwrap();
     let number = std::cell::Cell::new(0);
-    let options = Options { batch: 1, readers: 1, ..Options::default() };
+    let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
     suite(async || {
         number.set(number.get() + 1);
         SqliteLog::open_with(directory.path().join(format!("{}.db", number.get())), &options)
@@ -46,7 +46,7 @@ async fn key_values_of_a_log_elsewhere_are_in_a_file() {
     let file = directory.path().join("state.db");
     for location in ["log.db", "kurrentdb://localhost"] {
         let location: LogLocation = location.parse().unwrap();
-        key_values_suite(async || location.key_values(&Options::default(), &file).await.unwrap())
+        key_values_suite(async || location.key_values(&StoreOptions::default(), &file).await.unwrap())
             .await;
     }
 }

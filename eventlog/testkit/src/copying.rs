@@ -1,7 +1,7 @@
 //! The part of the conformance suite about copying a log.
 
 use strongroom_eventlog::Position;
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 
 use super::MemoryLog;
 use super::{append_after, keyed, position, read_all, verify};
@@ -74,7 +74,7 @@ pub(super) async fn another_log_is_not_written_over(log: &impl AppendLog) {
 /// Some entries of a log, as a copy appends them.
 async fn copied_append(source: &mut MemoryLog, after: i64, limit: usize) -> Append {
     let rows = source.raw_after(after, limit).await.unwrap().into_iter();
-    let entries = rows.map(|RawRow { entry, payload, .. }| Pair { entry, payload });
+    let entries = rows.map(|RawRow { entry, payload, .. }| RawEntry { entry, payload });
     Append { entries: entries.collect(), idempotency: None }
 }
 

@@ -21,9 +21,9 @@ mod whole_log;
 
 use std::sync::{Arc, Mutex};
 
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{
-    Chain, Digest, EntryRef, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
+    HashChain, Digest, EntryRef, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
 };
 
 use strongroom_store::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
@@ -88,7 +88,7 @@ pub fn append_payloads(head: Head, payloads: impl IntoIterator<Item = Vec<u8>>) 
 }
 
 /// An entry with this payload, after the entry `prev`.
-pub fn entry_after(prev: Head, payload: Vec<u8>) -> Pair {
+pub fn entry_after(prev: Head, payload: Vec<u8>) -> RawEntry {
     let position = prev.position.next().unwrap();
     let entry = EntryRef {
         position,
@@ -98,7 +98,7 @@ pub fn entry_after(prev: Head, payload: Vec<u8>) -> Pair {
         payload_root: Payload::parse(&payload).map_or(Digest::ZERO, |payload| payload.root()),
         prev: prev.leaf,
     };
-    Pair { entry: entry.encode().unwrap(), payload }
+    RawEntry { entry: entry.encode().unwrap(), payload }
 }
 
 /// A payload with this number of bytes.
@@ -107,7 +107,7 @@ pub fn long_payload(bytes: usize) -> Vec<u8> {
 }
 
 /// The log's head after this entry.
-fn head_at(pair: &Pair) -> Head {
+fn head_at(pair: &RawEntry) -> Head {
     let position = EntryRef::parse(&pair.entry).unwrap().position;
     Head { position, leaf: leaf_hash(&pair.entry) }
 }
@@ -198,7 +198,7 @@ async fn read_all(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
 pub async fn verify(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
     let head = log.head();
     let records = read_all(log).await;
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let mut has_head = chain.head() == head;
     for record in &records {
         let entry = chain.extend(&record.bytes, &record.payload).unwrap();
@@ -227,7 +227,7 @@ pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
     }
     let records = verify(log).await;
     assert_eq!(records.len(), 5);
-    let stored = Pair { entry: records[4].bytes.clone(), payload: records[4].payload.clone() };
+    let stored = RawEntry { entry: records[4].bytes.clone(), payload: records[4].payload.clone() };
     assert_eq!(last.entries, [stored], "entries are stored as they are");
 }
 

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{Digest, Head, Position, Tile, Timestamp, leaf_hash};
 use tokio::sync::watch;
 
 use strongroom_store::Subscription;
-use strongroom_store::backend::{Checked, Continuity, Row, Tip};
-use strongroom_store::backend::{Source, Subtree, Tree, check_width};
+use strongroom_store::backend::{CheckedAppend, Continuity, Row, Tip};
+use strongroom_store::backend::{TileSource, Subtree, Tree, check_width};
 use strongroom_store::{Append, AppendError, Appended, StoredOutcome};
 use strongroom_store::{AppendLog, BoxFuture, ReadLog};
 use strongroom_store::{PAGE_LIMIT, ReadError, Record};
@@ -30,7 +30,7 @@ struct State {
 
 #[derive(Default)]
 struct Contents {
-    entries: Vec<Pair>,
+    entries: Vec<RawEntry>,
     /// By caller and idempotency key.
     outcomes: BTreeMap<(String, String), StoredOutcome>,
 
@@ -51,7 +51,7 @@ impl MemoryLog {
         work(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn append_now(&self, checked: Checked) -> Result<Appended, AppendError> {
+    fn append_now(&self, checked: CheckedAppend) -> Result<Appended, AppendError> {
         self.with(|state| {
             let appended = state.append(checked)?;
             self.heads.send_replace(appended.head);
@@ -61,14 +61,14 @@ impl MemoryLog {
 }
 
 impl State {
-    fn append(&mut self, checked: Checked) -> Result<Appended, AppendError> {
+    fn append(&mut self, checked: CheckedAppend) -> Result<Appended, AppendError> {
         let contents = &mut self.contents;
         if let Some(key) = &checked.idempotency {
             key.check(contents.outcome(&key.caller, &key.key))?;
         }
         let appended = self.tip.extend(&checked)?;
         let position = checked.position();
-        let pair = |row: Row| Pair { entry: row.entry, payload: row.payload };
+        let pair = |row: Row| RawEntry { entry: row.entry, payload: row.payload };
         contents.entries.extend(checked.rows.into_iter().map(pair));
         let completed_hashes = self.tip.completed_hashes();
         let subtree = |Subtree { level, index, hash }| ((level, index), hash);
@@ -87,7 +87,7 @@ impl Contents {
 
     fn record(&self, position: Position) -> Option<Result<Record, ReadError>> {
         let index = usize::try_from(position.previous()?.get()).ok()?;
-        let Pair { entry, payload } = self.entries.get(index)?.clone();
+        let RawEntry { entry, payload } = self.entries.get(index)?.clone();
         Some(Record::checked(position, entry, payload))
     }
 
@@ -106,18 +106,18 @@ impl Contents {
     fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, ReadError> {
         let size = u64::try_from(self.entries.len()).unwrap_or(u64::MAX);
         let durable = Position::new(size).unwrap_or(Position::START);
-        let hashes = match Source::of(tile, durable)? {
-            Source::LeafTile { index, width } => {
+        let hashes = match TileSource::of(tile, durable)? {
+            TileSource::LeafTile { index, width } => {
                 let entries = self.entries.iter().skip(usize::try_from(index * 256).unwrap());
                 entries.take(width).map(|pair| leaf_hash(&pair.entry)).collect()
             }
-            Source::Entries { first, width } => {
+            TileSource::Entries { first, width } => {
                 let before = first.previous().map_or(0, Position::get);
                 let entries =
                     self.entries.iter().skip(usize::try_from(before).unwrap_or(usize::MAX));
                 entries.take(width).map(|pair| leaf_hash(&pair.entry)).collect()
             }
-            Source::Subtrees { level, first, width } => {
+            TileSource::Subtrees { level, first, width } => {
                 let from = self.subtrees.range((level, first)..).take(width);
                 from.map(|(_, hash)| *hash).collect()
             }
@@ -163,7 +163,7 @@ impl ReadLog for MemoryLog {
 
 impl AppendLog for MemoryLog {
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let appended = Checked::new(append).and_then(|checked| self.append_now(checked));
+        let appended = CheckedAppend::new(append).and_then(|checked| self.append_now(checked));
         Box::pin(async move { appended })
     }
 
@@ -186,8 +186,8 @@ impl RawLog for MemoryLog {
         let limit = limit.min(PAGE_LIMIT);
         let page = self.with(|state| {
             let pairs = state.contents.entries.iter().zip(1_i64..).skip(after).take(limit);
-            let row = |(pair, stored_position): (&Pair, i64)| {
-                let Pair { entry, payload } = pair.clone();
+            let row = |(pair, stored_position): (&RawEntry, i64)| {
+                let RawEntry { entry, payload } = pair.clone();
                 RawRow { stored_position, entry, payload }
             };
             pairs.map(row).collect()

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use strongroom_eventlog::export::Writer;
-use strongroom_eventlog::{Chain, Digest, Frontier, Head, Position, Tile, leaf_hash};
+use strongroom_eventlog::export::ExportWriter;
+use strongroom_eventlog::{HashChain, Digest, Frontier, Head, Position, Tile, leaf_hash};
 use strongroom_store::copy::{CopyError, check};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, PAGE_LIMIT, RawLog, ReadError, ReadLog, Record,
@@ -15,7 +15,7 @@ use strongroom_store::{
 /// Verifies all entries, the head, and every stored hash of the tree.
 pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
     let head = log.head();
-    let mut chain = Chain::start();
+    let mut chain = HashChain::start();
     let mut tree = Frontier::new();
     // The hashes of each level of tiles, the leaves first.
     let mut levels: [Vec<Digest>; 8] = Default::default();
@@ -139,7 +139,7 @@ impl BlockingAudit for SqliteAudit {
     }
 
     fn export(&self, out: impl Write) -> Result<u64, ReadError> {
-        let mut writer = Writer::new(out);
+        let mut writer = ExportWriter::new(out);
         let mut after = 0;
         let mut count = 0;
         loop {

@@ -55,7 +55,7 @@ use cqrs_es::event_sink::EventSink;
 use cqrs_es::{Aggregate, DomainEvent, EventEnvelope, Query, View};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use strongroom_domain::{Event, Position, RecordedEntry, RecordedEvent, Stream, UnreadableEntry};
-use strongroom_store::ledger::{Chain, ChainError};
+use strongroom_store::ledger::{HashChain, ChainError};
 use strongroom_store::{PAGE_LIMIT, RawLog, ReadError};
 
 pub use {strongroom_domain as domain, strongroom_store as store};
@@ -79,7 +79,7 @@ pub struct LedgerEvent(pub Event);
 pub struct Events {
     log: Box<dyn RawLog>,
     after: Position,
-    chain: Chain,
+    chain: HashChain,
     /// The number of events in each stream.
     sequences: HashMap<Stream, usize>,
 }
@@ -98,7 +98,7 @@ impl Events {
     /// Returns only the events after the entry `after`, for example the last one that a stored view
     /// has. [`Position::START`] returns all.
     pub fn after(log: Box<dyn RawLog>, after: Position) -> Self {
-        Self { log, after, chain: Chain::start(), sequences: HashMap::new() }
+        Self { log, after, chain: HashChain::start(), sequences: HashMap::new() }
     }
 
     /// Updates a view with all new events, up to the log's end.

@@ -91,7 +91,7 @@ async fn the_example_reports_one_clients_movements() {
     append(&log, vec![opened(ACCOUNT, CLIENT), opened(OTHER_ACCOUNT, OTHER_CLIENT)]).await;
     append(&log, vec![credited(ACCOUNT, 7), credited(OTHER_ACCOUNT, 8)]).await;
     let location: LogLocation = path.to_str().unwrap().parse().unwrap();
-    let audit = location.audit(&Options::default()).await.unwrap();
+    let audit = location.audit(&StoreOptions::default()).await.unwrap();
     let mut events = Events::after(audit, Position::START);
     let mut movements = Movements { client: CLIENT.to_owned(), ..Movements::default() };
     events.update(&mut movements).await.unwrap();

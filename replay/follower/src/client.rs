@@ -14,7 +14,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use strongroom_domain::{Bytes, Digest, PersonId};
-use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::Pair};
+use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
 use strongroom_secrets::SecretText;
 use uuid::Uuid;
 
@@ -78,11 +78,11 @@ impl Client {
     }
 
     /// Returns at most [`PAGE`] entries after a position. If there are none, it waits for up to `wait_s` seconds.
-    pub async fn entries(&self, after: u64, wait_s: u64) -> Result<Vec<Pair>, AskError> {
+    pub async fn entries(&self, after: u64, wait_s: u64) -> Result<Vec<RawEntry>, AskError> {
         let path = format!("/api/v1/events?limit={PAGE}&after={after}&wait_s={wait_s}");
         let (status, body) = self.ask(Method::GET, &path, None).await?;
         let page: Page = self.read(status, &body)?;
-        let pair = |FeedEntry { entry, payload }| Pair {
+        let pair = |FeedEntry { entry, payload }| RawEntry {
             entry: entry.into_bytes(),
             payload: payload.into_bytes(),
         };

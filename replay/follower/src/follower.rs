@@ -12,7 +12,7 @@ use std::{
 };
 use strongroom_domain::{Digest, Head, RecordedEntry, State, charter::CharterInForce};
 use strongroom_eventlog::{
-    EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::Pair,
+    EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::RawEntry,
     leaf_hash,
 };
 use strongroom_replay::{Expected, Fault, Finding, Source, Verifier};
@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// A place for the copy, such as a database. Its functions may block.
 pub trait CopyStorage {
     /// Returns some of the entries after a position, in their order. Empty at the end.
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<Pair>, Finding>;
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding>;
     /// Takes an entry that was verified. [`Self::store`] makes it durable.
     fn add(&mut self, entry: Verified) -> Result<(), Finding>;
     /// How many entries aren't stored yet.
@@ -165,7 +165,7 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Verifies the next entry.
-    fn add(&mut self, Pair { entry, payload }: Pair) -> Result<(), Finding> {
+    fn add(&mut self, RawEntry { entry, payload }: RawEntry) -> Result<(), Finding> {
         let malformed = |error: &dyn ToString| Finding::of(Fault::Malformed, error.to_string());
         let head = self.head();
         let leaf = leaf_hash(&entry);
@@ -193,7 +193,7 @@ impl<K: CopyStorage> Follower<K> {
     }
 
     /// Checks that the institution still shows the newest verified entry. Its hash covers all entries before it.
-    fn check_same(&self, shown: &Pair) -> Result<(), Finding> {
+    fn check_same(&self, shown: &RawEntry) -> Result<(), Finding> {
         let newest = self.head();
         let now = leaf_hash(&shown.entry);
         if now == newest.leaf {

@@ -5,7 +5,7 @@ use crate::pins::open;
 use clap::Args;
 use serde::Serialize;
 use std::path::PathBuf;
-use strongroom_eventlog::{Digest, EntryRef, export::Pair, leaf_hash};
+use strongroom_eventlog::{Digest, EntryRef, export::RawEntry, leaf_hash};
 use strongroom_replay::{Fault, Finding, Source};
 
 #[derive(Args)]
@@ -56,7 +56,7 @@ struct DifferingEntry {
 }
 
 impl DifferingEntry {
-    fn of(pair: &Pair) -> Self {
+    fn of(pair: &RawEntry) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Self {
             leaf: leaf_hash(&pair.entry),

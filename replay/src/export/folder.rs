@@ -14,7 +14,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use strongroom_eventlog::{
     Digest, Frontier,
-    export::{Pair, Writer},
+    export::{RawEntry, ExportWriter},
     leaf_hash,
 };
 
@@ -30,7 +30,7 @@ pub struct ExportOptions {
 struct Exporter {
     source: Source,
     /// The entry to write next. `None` at the end.
-    next: Option<Pair>,
+    next: Option<RawEntry>,
     tree: Frontier,
     /// The leaf of the last entry that was written.
     leaf: Digest,
@@ -88,7 +88,7 @@ impl Exporter {
     /// Writes entries up to the position `last`, or to the end of the log. Errors name the file as `path`.
     fn write_entries(&mut self, file: &File, path: &Path, last: u64) -> Result<(), Finding> {
         // After an error, dropping the writer flushes it.
-        let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, file));
+        let mut writer = ExportWriter::new(BufWriter::with_capacity(BUFFER_BYTES, file));
         while self.tree.size() < last
             && let Some(pair) = self.next.take()
         {

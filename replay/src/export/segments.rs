@@ -8,7 +8,7 @@ use crate::finding::{Fault, Finding};
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use strongroom_eventlog::export::{Pair, Reader};
+use strongroom_eventlog::export::{RawEntry, ExportReader};
 use strongroom_eventlog::{Digest, leaf_hash};
 
 /// Reads the segments one after the other.
@@ -18,7 +18,7 @@ pub(crate) struct Segments {
     /// The index of the current segment.
     index: usize,
     /// `None` until the current segment is opened.
-    reader: Option<Reader<BufReader<File>>>,
+    reader: Option<ExportReader<BufReader<File>>>,
     /// The number of entries that were read.
     entries: u64,
     /// The leaf of the last entry that was read.
@@ -38,13 +38,13 @@ impl Segments {
     }
 
     /// Reads the next entry and payload into `pair`. Returns `false` at the end.
-    pub(crate) fn read(&mut self, pair: &mut Pair) -> Result<bool, Finding> {
+    pub(crate) fn read(&mut self, pair: &mut RawEntry) -> Result<bool, Finding> {
         while let Some(segment) = self.manifest.segments.get(self.index) {
             let Some(reader) = &mut self.reader else {
                 let path = self.folder.join(&segment.file);
                 let file = File::open(&path)
                     .map_err(|error| Finding::in_file(Fault::Missing, &path, error))?;
-                self.reader = Some(Reader::new(BufReader::with_capacity(BUFFER_BYTES, file)));
+                self.reader = Some(ExportReader::new(BufReader::with_capacity(BUFFER_BYTES, file)));
                 continue;
             };
             if reader.read(pair)? {

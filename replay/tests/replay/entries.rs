@@ -3,25 +3,25 @@
 use strongroom_domain_testkit::ledger::decode_entry;
 use strongroom_eventlog::{
     Digest, Entry, Head, Payload, Position,
-    export::{Pair, Reader},
+    export::{RawEntry, ExportReader},
     leaf_hash,
 };
 
-pub(crate) fn read(bytes: &[u8]) -> Vec<Pair> {
-    Reader::new(bytes).map(Result::unwrap).collect()
+pub(crate) fn read(bytes: &[u8]) -> Vec<RawEntry> {
+    ExportReader::new(bytes).map(Result::unwrap).collect()
 }
 
-pub(crate) fn head(pairs: &[Pair]) -> Head {
+pub(crate) fn head(pairs: &[RawEntry]) -> Head {
     let position = Position::new(u64::try_from(pairs.len()).unwrap()).unwrap();
     Head { position, leaf: leaf_hash(&pairs.last().unwrap().entry) }
 }
 
 /// Forges a log: changes all hashes, positions and times so that they fit.
-pub(crate) fn rechained(pairs: &[Pair]) -> Vec<Pair> {
+pub(crate) fn rechained(pairs: &[RawEntry]) -> Vec<RawEntry> {
     let mut prev = Digest::ZERO;
     let mut position = Position::START;
     let mut time = None;
-    let again = |pair: &Pair| {
+    let again = |pair: &RawEntry| {
         let mut entry = Entry::parse(&pair.entry).unwrap();
         position = position.next().unwrap();
         (entry.position, entry.prev) = (position, prev);
@@ -30,23 +30,23 @@ pub(crate) fn rechained(pairs: &[Pair]) -> Vec<Pair> {
         entry.payload_root = Payload::parse(&pair.payload).unwrap().root();
         let bytes = entry.encode().unwrap();
         prev = leaf_hash(&bytes);
-        Pair { entry: bytes, payload: pair.payload.clone() }
+        RawEntry { entry: bytes, payload: pair.payload.clone() }
     };
     pairs.iter().map(again).collect()
 }
 
 /// The index of the first entry with an event of this type.
-pub(crate) fn find(pairs: &[Pair], kind: &str) -> usize {
+pub(crate) fn find(pairs: &[RawEntry], kind: &str) -> usize {
     let has_event = |pair| decode_entry(pair).events.iter().any(|(_, event)| event.kind() == kind);
     pairs.iter().position(has_event).unwrap()
 }
 
 /// The entry with another text in its payload, and the root of that.
-pub(crate) fn reworded(pair: &Pair, from: &str, to: &str) -> Pair {
+pub(crate) fn reworded(pair: &RawEntry, from: &str, to: &str) -> RawEntry {
     let before = str::from_utf8(&pair.payload).unwrap();
     assert!(before.contains(from), "{before}");
     let payload = before.replace(from, to).into_bytes();
     let mut entry = Entry::parse(&pair.entry).unwrap();
     entry.payload_root = Payload::parse(&payload).unwrap().root();
-    Pair { entry: entry.encode().unwrap(), payload }
+    RawEntry { entry: entry.encode().unwrap(), payload }
 }

@@ -26,7 +26,7 @@ use strongroom_domain_testkit::{
     ledger::decode_entry,
     names::{ANN, BEN},
 };
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 use strongroom_replay::Fault;
 
 fn code(fault: Fault) -> i32 {
@@ -34,7 +34,7 @@ fn code(fault: Fault) -> i32 {
 }
 
 /// Changes the first entry with an event of this type, and all hashes. Returns its position and the entries.
-fn forged(pairs: &[Pair], kind: &str, change: impl FnOnce(&mut RecordedEntry)) -> (usize, Vec<Pair>) {
+fn forged(pairs: &[RawEntry], kind: &str, change: impl FnOnce(&mut RecordedEntry)) -> (usize, Vec<RawEntry>) {
     let index = find(pairs, kind);
     let mut pairs = pairs.to_vec();
     let mut recorded = decode_entry(&pairs[index]);
@@ -43,7 +43,7 @@ fn forged(pairs: &[Pair], kind: &str, change: impl FnOnce(&mut RecordedEntry)) -
     (index + 1, rechained(&pairs))
 }
 
-fn assert_refused(dir: &LogDir, forged: &(usize, Vec<Pair>), fault: Fault) {
+fn assert_refused(dir: &LogDir, forged: &(usize, Vec<RawEntry>), fault: Fault) {
     let (position, pairs) = forged;
     let (exit_code, output) = dir.judged_unpinned(pairs);
     assert_eq!(exit_code, code(fault), "{output}");

@@ -7,7 +7,7 @@ use crate::{
 use std::path::{Path, PathBuf};
 use strongroom_chains_testkit::scenario;
 use strongroom_domain_testkit::TestLedger;
-use strongroom_eventlog::{export::Pair, leaf_hash};
+use strongroom_eventlog::{export::RawEntry, leaf_hash};
 use strongroom_store::{SqliteAudit, SqliteLog};
 use strongroom_store_testkit::{BlockingAudit as _, append_missing, export_bytes};
 
@@ -45,14 +45,14 @@ impl LogDir {
         self.directory.path().join(name)
     }
 
-    pub(crate) fn pairs(&self) -> Vec<Pair> {
+    pub(crate) fn pairs(&self) -> Vec<RawEntry> {
         let mut bytes = Vec::new();
         SqliteAudit::open_read_only(&self.log).unwrap().export(&mut bytes).unwrap();
         read(&bytes)
     }
 
     /// Verifies an export of these entries with the program, and pins the right genesis and head.
-    pub(crate) fn judged(&self, pairs: &[Pair]) -> (i32, String) {
+    pub(crate) fn judged(&self, pairs: &[RawEntry]) -> (i32, String) {
         let file = self.file("tampered.jsonl");
         std::fs::write(&file, export_bytes(pairs)).unwrap();
         let right = self.pairs();
@@ -64,7 +64,7 @@ impl LogDir {
     }
 
     /// Like [`Self::judged`], but pins nothing.
-    pub(crate) fn judged_unpinned(&self, pairs: &[Pair]) -> (i32, String) {
+    pub(crate) fn judged_unpinned(&self, pairs: &[RawEntry]) -> (i32, String) {
         let file = self.file("tampered.jsonl");
         std::fs::write(&file, export_bytes(pairs)).unwrap();
         run(&["verify", file.to_str().unwrap()])

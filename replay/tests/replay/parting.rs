@@ -10,7 +10,7 @@ async fn diff_finds_the_first_different_entry() {
     let pairs = dir.pairs();
     let log = dir.log.to_str().unwrap();
     let other = dir.file("other.jsonl");
-    let diff = |other_pairs: &[strongroom_eventlog::export::Pair]| {
+    let diff = |other_pairs: &[strongroom_eventlog::export::RawEntry]| {
         std::fs::write(&other, export_bytes(other_pairs)).unwrap();
         run(&["diff", log, other.to_str().unwrap()])
     };

@@ -20,7 +20,7 @@ use strongroom_domain_testkit::{
     checkpoints::{log_keys, tree_head},
     names::{ANN, BEN, CAT, LOG},
 };
-use strongroom_eventlog::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
+use strongroom_eventlog::{KeyName, LogKeys, Note, WitnessPolicy, export::RawEntry};
 use strongroom_replay::Fault;
 use strongroom_store::SqliteLog;
 use strongroom_store_testkit::{append_missing, export_bytes};
@@ -28,8 +28,8 @@ use strongroom_store_testkit::{append_missing, export_bytes};
 /// The abandoned history and the resumed one, which are equal up to an entry.
 struct Resumed {
     dir: LogDir,
-    abandoned: Vec<Pair>,
-    continued: Vec<Pair>,
+    abandoned: Vec<RawEntry>,
+    continued: Vec<RawEntry>,
     /// How many entries both have.
     common: usize,
 }
@@ -72,7 +72,7 @@ impl Resumed {
     fn checked(
         &self,
         command: &str,
-        pairs: &[Pair],
+        pairs: &[RawEntry],
         note: &Note,
         policy: &WitnessPolicy,
     ) -> (i32, String) {

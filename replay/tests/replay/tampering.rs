@@ -10,7 +10,7 @@ use crate::{
 use std::io::Cursor;
 use strongroom_chains_testkit::scenario;
 use strongroom_domain_testkit::TestLedger;
-use strongroom_eventlog::{export::Pair, leaf_hash};
+use strongroom_eventlog::{export::RawEntry, leaf_hash};
 use strongroom_replay::{Expected, Fault, Source, Verifier, verify};
 use strongroom_store_testkit::export_bytes;
 
@@ -210,7 +210,7 @@ async fn every_dropped_repeated_and_swapped_entry_is_located() {
     let genesis = Some(leaf_hash(&pairs[0].entry));
     let pinned = Some(head(&pairs));
     let before = Verifier::new(Expected { genesis, head: pinned, seen: None });
-    let judged = |pairs: &[Pair]| fault(&before, export_bytes(pairs));
+    let judged = |pairs: &[RawEntry]| fault(&before, export_bytes(pairs));
     assert_eq!(judged(&pairs), None);
     let last = pairs.len() - 1;
     for at in 0..pairs.len() {
@@ -326,6 +326,6 @@ fn every_fault_has_its_own_exit_code_in_the_help_and_manual() {
 #[tokio::test]
 async fn an_export_of_an_export_is_the_same() {
     let dir = LogDir::sample().await;
-    let pairs: Vec<Pair> = read(&export_bytes(&dir.pairs()));
+    let pairs: Vec<RawEntry> = read(&export_bytes(&dir.pairs()));
     assert_eq!(export_bytes(&pairs), export_bytes(&dir.pairs()));
 }

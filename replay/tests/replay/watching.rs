@@ -16,7 +16,7 @@ use std::{
 use strongroom_chains_testkit::witnesses::witness_policy;
 use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{
-    AddCheckpoint, Digest, NoteSignature, TreeHead, VerifierKey, export::Pair, leaf_hash,
+    AddCheckpoint, Digest, NoteSignature, TreeHead, VerifierKey, export::RawEntry, leaf_hash,
 };
 
 /// The exit code of `Fault::Unreadable`: a file can't be used.
@@ -87,7 +87,7 @@ fn consistency(leaves: &[Digest], old: usize, whole: bool) -> Vec<Digest> {
     proof
 }
 
-fn leaves(pairs: &[Pair]) -> Vec<Digest> {
+fn leaves(pairs: &[RawEntry]) -> Vec<Digest> {
     pairs.iter().map(|pair| leaf_hash(&pair.entry)).collect()
 }
 

@@ -15,7 +15,7 @@ use strongroom_chains_testkit::{
     witnesses::{cosigned, witness_key, witness_policy},
 };
 use strongroom_domain_testkit::checkpoints::tree_head;
-use strongroom_eventlog::{AddCheckpoint, Note, Receipt, TreeHead, export::Pair, leaf_hash};
+use strongroom_eventlog::{AddCheckpoint, Note, Receipt, TreeHead, export::RawEntry, leaf_hash};
 use strongroom_replay::{Fault, Witness, read_policy, read_receipt};
 use strongroom_secrets::hd::check_words;
 use strongroom_store_testkit::export_bytes;
@@ -89,7 +89,7 @@ async fn a_rewritten_log_is_reported_as_a_fork() {
     let mut last = pairs.clone();
     let entry = String::from_utf8(last.pop().unwrap().entry).unwrap();
     let entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
-    last.push(Pair { entry, payload: pairs.last().unwrap().payload.clone() });
+    last.push(RawEntry { entry, payload: pairs.last().unwrap().payload.clone() });
     std::fs::write(&file, export_bytes(&last)).unwrap();
     let (exit_code, output) = verified(&file, dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     assert_eq!(exit_code, code(Fault::Forked), "{output}");
@@ -206,10 +206,10 @@ async fn a_witness_says_what_it_cosigned_last() {
     assert!(page.contains(&expected), "{page}");
 }
 
-pub(crate) fn receipt(pairs: &[Pair], index: usize, size: usize, witnesses: &[u8]) -> Receipt {
+pub(crate) fn receipt(pairs: &[RawEntry], index: usize, size: usize, witnesses: &[u8]) -> Receipt {
     let leaves: Vec<_> = pairs[..size].iter().map(|pair| leaf_hash(&pair.entry)).collect();
     let note = cosigned(tree_head(&pairs[..size]), witnesses.iter().copied());
-    let Pair { entry, payload } = pairs[index].clone();
+    let RawEntry { entry, payload } = pairs[index].clone();
     let at = u64::try_from(index).unwrap();
     Receipt::new(entry, payload, at, path(&leaves, index), note).unwrap()
 }

@@ -6,7 +6,7 @@
 use crate::database::{self, Batch, Database, integer};
 use std::{cmp::Reverse, mem};
 use strongroom_domain::Digest;
-use strongroom_eventlog::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::Pair, leaf_hash};
+use strongroom_eventlog::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::RawEntry, leaf_hash};
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_projections::Changes;
 use strongroom_replay::Finding;
@@ -34,9 +34,9 @@ impl Records {
 }
 
 impl CopyStorage for Records {
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<Pair>, Finding> {
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding> {
         let stored = self.database.entries(after, BATCH)?.into_iter();
-        let pair = |(entry, payload): (String, String)| Pair {
+        let pair = |(entry, payload): (String, String)| RawEntry {
             entry: entry.into_bytes(),
             payload: payload.into_bytes(),
         };

@@ -10,7 +10,7 @@ use std::{
     },
 };
 use strongroom_domain::{Digest, Stream};
-use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::export::RawEntry;
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_replay::Finding;
 use tokio::sync::broadcast;
@@ -58,13 +58,13 @@ impl LogCopy {
         Ok(Self { db, batch: Vec::new(), streams, is_complete: Arc::default() })
     }
 
-    fn read(&self, after: u64) -> Result<Vec<Pair>, rusqlite::Error> {
+    fn read(&self, after: u64) -> Result<Vec<RawEntry>, rusqlite::Error> {
         let sql =
             "SELECT entry, payload FROM entries WHERE position > ?1 ORDER BY position LIMIT ?2";
         let mut statement = self.db.prepare_cached(sql)?;
         let pairs = statement.query_map(params![integer(after), BATCH_ENTRIES], |row| {
             let (entry, payload): (String, String) = (row.get(0)?, row.get(1)?);
-            Ok(Pair { entry: entry.into_bytes(), payload: payload.into_bytes() })
+            Ok(RawEntry { entry: entry.into_bytes(), payload: payload.into_bytes() })
         })?;
         pairs.collect()
     }
@@ -81,7 +81,7 @@ impl LogCopy {
 }
 
 impl CopyStorage for LogCopy {
-    fn stored_entries(&mut self, after: u64) -> Result<Vec<Pair>, Finding> {
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, Finding> {
         self.read(after).map_err(|error| failed(&error))
     }
 

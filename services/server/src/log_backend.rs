@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 #[cfg(feature = "kurrentdb")]
 use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
-use strongroom_store::{AppendLog, LogLocation, OpenError, Options, RawLog};
+use strongroom_store::{AppendLog, LogLocation, OpenError, StoreOptions, RawLog};
 
 /// How often a standby tries to open the log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -13,7 +13,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Opens the log for appending, or creates it. Only one process can have it open.
 pub async fn open(
     location: &LogLocation,
-    options: &Options,
+    options: &StoreOptions,
 ) -> Result<Arc<dyn AppendLog>, OpenError> {
     #[cfg(feature = "kurrentdb")]
     if let LogLocation::Kurrent(url) = location {
@@ -27,7 +27,7 @@ pub async fn open(
 /// On SQLite it fails. It also waits while a PostgreSQL cluster has no primary.
 pub(crate) async fn open_when_free(
     location: &LogLocation,
-    options: &Options,
+    options: &StoreOptions,
 ) -> Result<Arc<dyn AppendLog>, OpenError> {
     let is_file = matches!(location, LogLocation::Sqlite(_));
     let mut waited = false;
@@ -58,7 +58,7 @@ pub(crate) async fn open_when_free(
 /// Opens the log for reading without any checks. A server can have it open for appending.
 pub async fn audit(
     location: &LogLocation,
-    options: &Options,
+    options: &StoreOptions,
 ) -> Result<Box<dyn RawLog>, OpenError> {
     #[cfg(feature = "kurrentdb")]
     if let LogLocation::Kurrent(url) = location {

@@ -16,7 +16,7 @@ use strongroom_commands::{
     signers::{SignerClaim, SignerCopies},
 };
 use strongroom_domain::{SignerId, audit::VerifiedState, charter::CharterInForce};
-use strongroom_eventlog::export::{Reader, Writer};
+use strongroom_eventlog::export::{ExportReader, ExportWriter};
 use strongroom_service::clock;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
@@ -164,7 +164,7 @@ async fn recover_through(
                 continue;
             }
         };
-        let entries = Reader::new(BufReader::new(File::open(path)?));
+        let entries = ExportReader::new(BufReader::new(File::open(path)?));
         append_export(entries, log.as_ref(), progress).await?;
         // These entries may have replaced the key that signed another claim.
         undelivered.retain(|(other, _)| {
@@ -186,7 +186,7 @@ async fn download(
     claim: &SignerClaim,
 ) -> Result<CharterInForce, String> {
     let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let mut writer = Writer::new(BufWriter::new(file));
+    let mut writer = ExportWriter::new(BufWriter::new(file));
     let log = bus.log();
     copies.download(claim, log.head(), &mut writer).await?;
     writer.finish().map_err(|error| error.to_string())?;
@@ -214,7 +214,7 @@ async fn audit(log: &dyn AppendLog, path: &Path) -> Result<VerifiedState, String
         next = page.last().and_then(|record| record.entry.position.next());
     }
     let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    for pair in Reader::new(BufReader::new(file)) {
+    for pair in ExportReader::new(BufReader::new(file)) {
         let pair = pair.map_err(|error| error.to_string())?;
         apply(&pair.entry, &pair.payload)?;
     }

@@ -13,8 +13,8 @@ use std::{
 };
 
 use strongroom_eventlog::{
-    Chain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
-    export::{ExportError, Pair, Reader, Writer},
+    HashChain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
+    export::{ExportError, RawEntry, ExportReader, ExportWriter},
 };
 use strongroom_secrets::{Existing, write_durably};
 use thiserror::Error;
@@ -57,10 +57,10 @@ pub enum LogCopyError {
 pub struct LogCopy {
     path: PathBuf,
     file: File,
-    chain: Chain,
+    chain: HashChain,
     offsets: Offsets,
     /// Verified entries that are not on disk yet.
-    staged: Writer<Vec<u8>>,
+    staged: ExportWriter<Vec<u8>>,
     /// Whether a write has failed.
     stopped: bool,
 }
@@ -108,9 +108,9 @@ impl LogCopy {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
         let length = file.metadata().map_err(failure("open", path))?.len();
-        let mut reader = Reader::new(BufReader::new(&mut file));
-        let mut chain = Chain::start();
-        let mut pair = Pair::default();
+        let mut reader = ExportReader::new(BufReader::new(&mut file));
+        let mut chain = HashChain::start();
+        let mut pair = RawEntry::default();
         let mut offsets = Offsets::default();
         loop {
             let verified = match reader.read(&mut pair) {
@@ -140,7 +140,7 @@ impl LogCopy {
         if cut > 0 {
             file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
         }
-        let staged = Writer::new(Vec::new());
+        let staged = ExportWriter::new(Vec::new());
         let copy = Self { path: path.to_owned(), file, chain, offsets, staged, stopped: false };
         Ok(OpenedLogCopy { copy, cut })
     }
@@ -151,8 +151,8 @@ impl LogCopy {
         let file = OpenOptions::new().read(true).append(true).open(path);
         let mut file = file.map_err(failure("open", path))?;
         let length = file.metadata().map_err(failure("open", path))?.len();
-        let mut reader = Reader::new(BufReader::new(&mut file));
-        let mut pair = Pair::default();
+        let mut reader = ExportReader::new(BufReader::new(&mut file));
+        let mut pair = RawEntry::default();
         let mut end = 0_u64;
         for _ in 0..last.get() {
             if !reader.read(&mut pair)? {
@@ -206,14 +206,14 @@ impl LogCopy {
     }
 
     /// Reads a page of the entries on disk, beginning after the first `after`. It is empty only at the end.
-    pub fn page_after(&self, after: u64) -> Result<Vec<Pair>, LogCopyError> {
+    pub fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
         let index = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
         let Some(offset) = self.offsets.pages.get(index) else { return Ok(Vec::new()) };
         let mut file = File::open(&self.path).map_err(failure("open", &self.path))?;
         file.seek(SeekFrom::Start(*offset)).map_err(failure("read", &self.path))?;
         let mut page = Vec::new();
         let mut bytes = 0_u64;
-        for (number, pair) in (0..PAGE_ENTRIES).zip(Reader::new(BufReader::new(file))) {
+        for (number, pair) in (0..PAGE_ENTRIES).zip(ExportReader::new(BufReader::new(file))) {
             let pair = pair?;
             if number >= after % PAGE_ENTRIES {
                 bytes = bytes.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
@@ -230,7 +230,7 @@ impl LogCopy {
     /// After a crash, opening keeps the complete ones.
     pub fn commit(&mut self) -> Result<Head, LogCopyError> {
         self.running()?;
-        let staged = std::mem::replace(&mut self.staged, Writer::new(Vec::new())).finish()?;
+        let staged = std::mem::replace(&mut self.staged, ExportWriter::new(Vec::new())).finish()?;
         if staged.is_empty() {
             return Ok(self.head());
         }

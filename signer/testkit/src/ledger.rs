@@ -15,7 +15,7 @@ use strongroom_domain_testkit::{
     genesis::{allowlisted, charter_for, genesis_command, policy_for},
     names::{BEN, CAT, DAN, ETH, LTC, MAKER, clock},
 };
-use strongroom_eventlog::{Note, export::Pair, leaf_hash};
+use strongroom_eventlog::{Note, export::RawEntry, leaf_hash};
 use strongroom_signer::identity;
 use uuid::Uuid;
 
@@ -127,7 +127,7 @@ impl LedgerExt for TestLedger {
     }
 
     fn after(&self, position: Position) -> Vec<LogEntry> {
-        let convert = |Pair { entry, payload }| LogEntry {
+        let convert = |RawEntry { entry, payload }| LogEntry {
             entry: String::from_utf8(entry).unwrap(),
             payload: String::from_utf8(payload).unwrap(),
         };

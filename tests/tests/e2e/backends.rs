@@ -11,7 +11,7 @@ use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
 use strongroom_sandbox::journey::Payment;
 use strongroom_store::{
-    Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
+    Append, AppendLog as _, Idempotency, LogLocation, StoreOptions, Position, RawOutcome, RawRow,
     ReadLog as _, SqliteAudit, SqliteLog,
 };
 use strongroom_store_testkit::BlockingAudit as _;
@@ -144,7 +144,7 @@ fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let location: LogLocation = location.parse().unwrap();
-        let mut log = location.audit(&Options::default()).await.unwrap();
+        let mut log = location.audit(&StoreOptions::default()).await.unwrap();
         let mut rows: Vec<RawRow> = Vec::new();
         loop {
             let page = log

@@ -32,7 +32,7 @@ use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::ServerState;
-use strongroom_store::{BoxFuture, LogLocation, Options, ReadLog as _};
+use strongroom_store::{BoxFuture, LogLocation, StoreOptions, ReadLog as _};
 use strongroom_webhooks::alarms::AlarmBoard;
 use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 
@@ -161,7 +161,7 @@ impl Receiver {
         std::fs::set_permissions(&secret_file, std::fs::Permissions::from_mode(0o600)).unwrap();
         let log_file = LogLocation::Sqlite(folder.path().join("log.db"));
         let file = folder.path().join("state.db");
-        let options = Options::default();
+        let options = StoreOptions::default();
         let opening = ServerState::open(&log_file, &options, &file, Arc::clone(&SEALER));
         let state = opening.await.unwrap();
         let config = WebhookConfig {

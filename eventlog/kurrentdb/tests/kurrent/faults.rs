@@ -2,7 +2,7 @@
 //! answers. If it never does, the log stops. An append without entries only stores the answer to a refused request.
 
 use strongroom_kurrentdb::KurrentLog;
-use strongroom_store::{Append, AppendError, AppendLog, OpenError, Options, ReadError, ReadLog};
+use strongroom_store::{Append, AppendError, AppendLog, OpenError, StoreOptions, ReadError, ReadLog};
 use strongroom_store_testkit::{append_after, append_payloads, long_payload, verify};
 
 use crate::stand_in::{Fault, ProtocolStandIn};
@@ -18,7 +18,7 @@ async fn an_append_whose_answer_is_lost_is_written_once_and_answered() {
     for fault in [Fault::AnswerLost, Fault::AnswerNever, Fault::CutBefore, Fault::Busy] {
         let server = ProtocolStandIn::start().await;
         let url = server.url("ledger").replace("defaultDeadline=2000", "defaultDeadline=300");
-        let log = KurrentLog::open(&url, &Options::default()).await.unwrap();
+        let log = KurrentLog::open(&url, &StoreOptions::default()).await.unwrap();
         log.append(append_after(log.head(), &["a"])).await.unwrap();
         let before = server.appends();
         server.fail_next(&[fault, fault]);
@@ -79,7 +79,7 @@ async fn a_server_that_is_gone_for_good_stops_the_log() {
     assert!(reason.contains("after 5 attempts"), "{reason}");
     assert_eq!(log.stop_reason(), Some(reason.clone()));
     assert_eq!(stopped(&log.append(append_after(log.head(), &["b"])).await), reason);
-    let refused = KurrentLog::open(&server.url("ledger"), &Options::default()).await.map(|_| ());
+    let refused = KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await.map(|_| ());
     assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
     server.link.put_up();
     // Only opening the log again shows what was stored.

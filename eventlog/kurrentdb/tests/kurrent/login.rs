@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use strongroom_kurrentdb::KurrentLog;
-use strongroom_store::{AppendLog, OpenError, Options, ReadLog as _};
+use strongroom_store::{AppendLog, OpenError, StoreOptions, ReadLog as _};
 use strongroom_store_testkit::{append_after, verify};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -63,9 +63,9 @@ async fn a_password_goes_over_tls_to_a_server_that_is_verified() {
     let put = |password: &str| {
         fs::write(&file, password).unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
-        Options { password_file: Some(file.clone()), ..Options::default() }
+        StoreOptions { password_file: Some(file.clone()), ..StoreOptions::default() }
     };
-    let refused = async |url: &str, options: &Options| {
+    let refused = async |url: &str, options: &StoreOptions| {
         KurrentLog::open(url, options).await.map(|_| ()).unwrap_err()
     };
 
@@ -81,7 +81,7 @@ async fn a_password_goes_over_tls_to_a_server_that_is_verified() {
     let unverified = refused(&strangers, &put("geheim")).await;
     assert!(matches!(unverified, OpenError::Unavailable(_)), "{unverified}");
     for refused in [
-        refused(&verified, &Options::default()).await,
+        refused(&verified, &StoreOptions::default()).await,
         refused(&format!("{strangers}&tls=false"), &put("geheim")).await,
         refused(&server.url("ledger"), &put("geheim")).await,
     ] {

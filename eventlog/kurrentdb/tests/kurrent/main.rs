@@ -19,7 +19,7 @@ use kurrentdb::{Client, StreamPosition, SubscribeToStreamOptions};
 use stand_in::ProtocolStandIn;
 use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
 use strongroom_store::ledger::Digest;
-use strongroom_store::{Append, AppendLog, Idempotency, Options, RawLog, ReadLog};
+use strongroom_store::{Append, AppendLog, Idempotency, StoreOptions, RawLog, ReadLog};
 use strongroom_store_testkit::{append_after, durable_suite, suite, verify};
 use uuid::Uuid;
 
@@ -29,7 +29,7 @@ const REAL: &str = "STRONGROOM_KURRENTDB_URL";
 const PASSWORD_FILE: &str = "STRONGROOM_KURRENTDB_PASSWORD_FILE";
 
 async fn open(server: &ProtocolStandIn, stream: &str) -> KurrentLog {
-    KurrentLog::open(&server.url(stream), &Options::default()).await.unwrap()
+    KurrentLog::open(&server.url(stream), &StoreOptions::default()).await.unwrap()
 }
 
 /// Gives the append an idempotency key, and the same text as the answer that is stored for repetitions.
@@ -53,7 +53,7 @@ async fn a_real_server_conforms_if_one_is_named() {
         return;
     };
     let password_file = std::env::var_os(PASSWORD_FILE).map(PathBuf::from);
-    let options = Options { password_file, ..Options::default() };
+    let options = StoreOptions { password_file, ..StoreOptions::default() };
     let run = Uuid::new_v4().simple();
     let url = url.as_str();
     let options = &options;
@@ -88,7 +88,7 @@ async fn the_log_conforms_on_the_stand_in() {
 async fn the_log_conforms_with_one_append_a_batch() {
     let server = ProtocolStandIn::start().await;
     let number = Cell::new(0);
-    let options = Options { batch: 1, ..Options::default() };
+    let options = StoreOptions { batch: 1, ..StoreOptions::default() };
     suite(async || {
         number.set(number.get() + 1);
         KurrentLog::open(&server.url(&format!("one-{}", number.get())), &options).await.unwrap()
@@ -121,7 +121,7 @@ async fn an_entry_is_an_event_with_its_line_as_metadata() {
 #[tokio::test]
 async fn an_audit_shows_what_the_server_has_while_the_log_is_written() {
     let server = ProtocolStandIn::start().await;
-    let mut audit = KurrentAudit::open(&server.url("ledger"), &Options::default()).unwrap();
+    let mut audit = KurrentAudit::open(&server.url("ledger"), &StoreOptions::default()).unwrap();
     assert_eq!(audit.head().await.unwrap().position.get(), 0);
     assert_eq!(audit.raw_after(0, 10).await.unwrap(), []);
     let log = open(&server, "ledger").await;

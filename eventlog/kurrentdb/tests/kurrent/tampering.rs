@@ -3,7 +3,7 @@
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::ledger::ChainError;
 use strongroom_store::{
-    Append, AppendError, AppendLog, OpenError, Options, Position, ReadError, ReadLog,
+    Append, AppendError, AppendLog, OpenError, StoreOptions, Position, ReadError, ReadLog,
 };
 use strongroom_store_testkit::append_after;
 
@@ -25,7 +25,7 @@ async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
 }
 
 async fn reopen_error(server: &ProtocolStandIn) -> ReadError {
-    match KurrentLog::open(&server.url("ledger"), &Options::default()).await {
+    match KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await {
         Err(OpenError::Damaged(error)) => error,
         Err(other) => panic!("{other}"),
         Ok(_) => panic!("a damaged log was opened"),

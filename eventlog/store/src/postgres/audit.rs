@@ -7,7 +7,7 @@ use super::query;
 use super::session::Target;
 use crate::log::BoxFuture;
 use crate::log::{RawLog, RawOutcome, RawRow};
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
 
 /// Opening the log checks nothing. With one host, the database can also be a replica, which may lag behind its primary.
@@ -18,7 +18,7 @@ pub struct PostgresAudit {
 impl PostgresAudit {
     /// Opens the log at `postgres://user@host:port/database`. The login must be a member of
     /// `strongroom_reader`. Of the options only the password file is used.
-    pub async fn open_read_only(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub async fn open_read_only(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         Ok(Self { db: Target::find(url, options).await?.reader().await? })
     }
 }

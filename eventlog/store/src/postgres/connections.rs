@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::session::{Target, prepare};
 use crate::log::BoxFuture;
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 
 /// How long to wait for a free connection.
 const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ impl Connections {
     /// the SQL with which each connection begins.
     pub(crate) async fn open(
         target: &Target,
-        options: &Options,
+        options: &StoreOptions,
         session: &'static str,
     ) -> Result<Self, OpenError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

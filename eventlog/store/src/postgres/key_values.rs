@@ -9,7 +9,7 @@ use super::connections::Connections;
 use super::session::Target;
 use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted};
 use crate::log::BoxFuture;
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 
 /// The time limits are short, because others wait for the locks of a server that stopped while it wrote. `commit.rs`
 /// needs the warnings.
@@ -23,7 +23,7 @@ pub(crate) struct PostgresKeyValues {
 }
 
 impl PostgresKeyValues {
-    pub(crate) async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub(crate) async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let target = Target::find(url, options).await?;
         target.try_session(SESSION).await?;
         Ok(Self { connections: Connections::open(&target, options, SESSION).await? })

@@ -20,7 +20,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::append::{Append, AppendError, Appended, StoredOutcome};
 use crate::log::{AppendLog, BoxFuture, ReadLog, SplitLog, Subscription};
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::read::{ReadError, Record};
 use crate::sequencer::{AppendQueue, Sequencer, spawn_thread};
 pub use audit::PostgresAudit;
@@ -51,7 +51,7 @@ impl PostgresLog {
     /// Opens the log at `postgres://user@host:port/database`, and creates its tables if needed.
     /// Verifies its last entries, its tree and its head. Fails immediately with
     /// [`OpenError::Locked`] if another session has the log.
-    pub async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let target = Target::find(url, options).await?;
         let (opened, answer) = oneshot::channel();
         let thread = spawn_thread({
@@ -68,7 +68,7 @@ impl PostgresLog {
     }
 
     /// Checks the URL and the password file, without connecting.
-    pub fn check_location(url: &str, options: &Options) -> Result<(), OpenError> {
+    pub fn check_location(url: &str, options: &StoreOptions) -> Result<(), OpenError> {
         Target::of_each_host(url, options).map(drop)
     }
 
@@ -82,7 +82,7 @@ impl PostgresLog {
 /// own runtime, so that nothing delays it.
 fn write_log(
     target: &Target,
-    options: &Options,
+    options: &StoreOptions,
     opened: oneshot::Sender<Result<(AppendQueue, watch::Receiver<Head>), OpenError>>,
 ) {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -4,7 +4,7 @@
 use serde::de::IgnoredAny;
 
 use crate::append::AppendError;
-use crate::tip::Checked;
+use crate::tip::CheckedAppend;
 
 /// Deeper nesting could exhaust the database's stack.
 const MAX_DEPTH: usize = 128;
@@ -12,7 +12,7 @@ const MAX_DEPTH: usize = 128;
 const MAX_APPEND_BYTES: usize = 64 * 1024 * 1024;
 
 /// Refuses what the database would refuse, because a failed statement stops the sequencer.
-pub(crate) fn check(checked: &Checked) -> Result<(), AppendError> {
+pub(crate) fn check(checked: &CheckedAppend) -> Result<(), AppendError> {
     for row in &checked.rows {
         let position = row.head.position;
         let refuse = |reason: &str| {
@@ -68,7 +68,7 @@ mod tests {
     use strongroom_eventlog::Head;
 
     fn checked(payload: &[u8]) -> Result<(), AppendError> {
-        check(&Checked::new(append_payloads(Head::EMPTY, [payload.to_vec()])).unwrap())
+        check(&CheckedAppend::new(append_payloads(Head::EMPTY, [payload.to_vec()])).unwrap())
     }
 
     #[test]

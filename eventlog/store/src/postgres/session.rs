@@ -10,7 +10,7 @@ use sqlx::{ConnectOptions, Connection, Row};
 use strongroom_eventlog::Position;
 
 use crate::location::{LogLocation, url_of_each_host};
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::password::Password;
 use crate::read::ReadError;
 
@@ -64,7 +64,7 @@ impl Target {
     ///
     /// It stays with this host, because readers must see what the sequencer wrote. After a failover the log stops, and is
     /// opened again.
-    pub(crate) async fn find(url: &str, options: &Options) -> Result<Self, OpenError> {
+    pub(crate) async fn find(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         match <[Self; 1]>::try_from(Self::of_each_host(url, options)?) {
             Ok([target]) => Ok(target),
             Err(targets) => find_primary(targets).await,
@@ -72,7 +72,7 @@ impl Target {
     }
 
     /// Parses the URL, and reads the password from its file, without connecting.
-    pub(crate) fn of_each_host(url: &str, options: &Options) -> Result<Vec<Self>, OpenError> {
+    pub(crate) fn of_each_host(url: &str, options: &StoreOptions) -> Result<Vec<Self>, OpenError> {
         match url.parse::<LogLocation>().map_err(|error| OpenError::Refused(error.to_string()))? {
             LogLocation::Postgres(_) => {}
             LogLocation::Sqlite(_) | LogLocation::Kurrent(_) => {
@@ -83,7 +83,7 @@ impl Target {
     }
 
     /// `url` has one host. Without a password file, libpq's PGPASSFILE and `~/.pgpass` are used.
-    fn new(url: &str, options: &Options) -> Result<Self, OpenError> {
+    fn new(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let refused = |reason: String| OpenError::Refused(reason);
         let connect: PgConnectOptions = url
             .parse()

@@ -8,7 +8,7 @@ use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
-use crate::tree::{Source, Tree, check_width, leaf_hashes};
+use crate::tree::{TileSource, Tree, check_width, leaf_hashes};
 
 /// The hashes of tiles in a log with `durable` entries.
 pub(crate) async fn tiles(
@@ -28,15 +28,15 @@ async fn hashes(
     tile: Tile,
     durable: Position,
 ) -> Result<Vec<Digest>, ReadError> {
-    match Source::of(tile, durable)? {
-        Source::LeafTile { index, width } => {
+    match TileSource::of(tile, durable)? {
+        TileSource::LeafTile { index, width } => {
             let sql = "SELECT hashes FROM strongroom_log.leaf_tiles WHERE number = $1";
             let stored: Option<Vec<u8>> =
                 sqlx::query_scalar(sql).bind(integer(index)).fetch_optional(db).await?;
             // If the row is missing, `check_width` reports it.
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
-        Source::Entries { first, width } => {
+        TileSource::Entries { first, width } => {
             let entries: Vec<(Vec<u8>,)> = sqlx::query_as(
                 "SELECT entry FROM strongroom_log.entries WHERE position >= $1 AND position < $2
                  ORDER BY position",
@@ -47,7 +47,7 @@ async fn hashes(
             .await?;
             Ok(entries.iter().map(|(entry,)| leaf_hash(entry)).collect())
         }
-        Source::Subtrees { level, first, width } => {
+        TileSource::Subtrees { level, first, width } => {
             let stored: Vec<(Vec<u8>,)> = sqlx::query_as(
                 "SELECT hash FROM strongroom_log.subtrees
                  WHERE level = $1 AND number >= $2 AND number < $3 ORDER BY number",

@@ -19,7 +19,7 @@ use crate::open::OpenError;
 use crate::read::ReadError;
 use crate::sequencer::{Batch, OutcomesByKey, Sequencer};
 use crate::sql::integer;
-use crate::tip::{Checked, Tip};
+use crate::tip::{CheckedAppend, Tip};
 use crate::tree::LeafTile;
 
 /// Only a batch with a single append is larger.
@@ -132,12 +132,12 @@ impl WritingSession {
     /// everybody is faster than two that take turns.
     fn take_batch(&mut self, sequencer: &mut Sequencer) {
         let mut count_before = 0;
-        let mut count = sequencer.take_queued(MAX_BATCH_BYTES, Checked::weight);
+        let mut count = sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         while count_before < count && count < self.last_batch.min(MIN_BATCH) {
             count_before = count;
             // This thread has nothing else to do, and Tokio's shortest sleep is a millisecond.
             std::thread::sleep(CALLER_PAUSE);
-            count = sequencer.take_queued(MAX_BATCH_BYTES, Checked::weight);
+            count = sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         }
         self.last_batch = count;
     }

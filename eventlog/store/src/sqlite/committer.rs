@@ -11,7 +11,7 @@ use crate::log::RawOutcome;
 use crate::read::ReadError;
 use crate::sequencer::{OutcomesByKey, Sequencer};
 use crate::sql::integer;
-use crate::tip::{Checked, Row, Tip};
+use crate::tip::{CheckedAppend, Row, Tip};
 
 /// Only a batch with a single append is larger.
 const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
@@ -62,7 +62,7 @@ impl Committer {
         if self.wal_bytes > MAX_WAL_BYTES {
             self.checkpoint()?;
         }
-        sequencer.take_queued(MAX_BATCH_BYTES, Checked::weight);
+        sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         self.execute("BEGIN IMMEDIATE")?;
         let mut answered = OutcomesByKey::new();
         for request in sequencer.keys() {

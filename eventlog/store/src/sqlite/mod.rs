@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::append::{Append, AppendError, Appended, StoredOutcome};
 use crate::log::{AppendLog, BoxFuture, ReadLog, SplitLog, Subscription};
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::read::{PAGE_LIMIT, ReadError, Record};
 use crate::sequencer::{AppendQueue, Sequencer, spawn_thread};
 
@@ -69,13 +69,13 @@ struct Pool {
 }
 
 impl SqliteLog {
-    /// Opens the log at `path` with the default [`Options`], or creates it.
+    /// Opens the log at `path` with the default [`StoreOptions`], or creates it.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, OpenError> {
-        Self::open_with(path, &Options::default())
+        Self::open_with(path, &StoreOptions::default())
     }
 
     /// Opens the log at `path`, or creates it. Verifies its last entries and its head.
-    pub fn open_with(path: impl AsRef<Path>, options: &Options) -> Result<Self, OpenError> {
+    pub fn open_with(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Self, OpenError> {
         let path = path.as_ref();
         schema::check_sqlite()?;
         // Before `schema::writer`, which rewrites the WAL: no other process may add to it meanwhile.

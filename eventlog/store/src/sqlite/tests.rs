@@ -1,8 +1,8 @@
 //! Tests of what only SQLite can get wrong: files, locks, and damage on the disk.
 
 use rusqlite::{Connection, StatementStatus};
-use strongroom_eventlog::export::Reader;
-use strongroom_eventlog::{Chain, ChainError, Position};
+use strongroom_eventlog::export::ExportReader;
+use strongroom_eventlog::{HashChain, ChainError, Position};
 use tempfile::TempDir;
 
 use super::{SqliteLog, WriteLock, query, schema};
@@ -12,7 +12,7 @@ use crate::conformance::{
     verify,
 };
 use crate::log::{AppendLog, ReadLog};
-use crate::open::{OpenError, Options};
+use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
 use crate::sqlite::audit::SqliteAudit;
 
@@ -230,7 +230,7 @@ fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
 async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
     let place = Place::new();
     let log =
-        SqliteLog::open_with(place.path(), &Options { queue: 20, ..Options::default() }).unwrap();
+        SqliteLog::open_with(place.path(), &StoreOptions { queue: 20, ..StoreOptions::default() }).unwrap();
     let raw = Connection::open(place.path()).unwrap();
     raw.execute_batch("BEGIN IMMEDIATE").unwrap();
     let (accepted, error) = fill(&log);
@@ -252,7 +252,7 @@ async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
 async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
     let place = Place::new();
     let max_commit_pause = std::time::Duration::from_millis(50);
-    let options = Options { max_commit_pause, ..Options::default() };
+    let options = StoreOptions { max_commit_pause, ..StoreOptions::default() };
     let log = SqliteLog::open_with(place.path(), &options).unwrap();
     let mut head = log.head();
     for _ in 0..3 {
@@ -292,8 +292,8 @@ async fn a_log_can_be_audited_and_exported_while_it_is_written() {
     assert_eq!(audit.raw_after(5, 10).unwrap().len(), 2);
     let mut export = Vec::new();
     assert_eq!(audit.export(&mut export).unwrap(), 7);
-    let mut chain = Chain::start();
-    for pair in Reader::new(&*export) {
+    let mut chain = HashChain::start();
+    for pair in ExportReader::new(&*export) {
         let pair = pair.unwrap();
         chain.extend(&pair.entry, &pair.payload).unwrap();
     }

@@ -8,7 +8,7 @@ use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
-use crate::tree::{CompletedHashes, Source, Subtree, Tree, check_width, leaf_hashes};
+use crate::tree::{CompletedHashes, TileSource, Subtree, Tree, check_width, leaf_hashes};
 
 const LEAF_TILE: &str = "SELECT hashes FROM leaf_tiles WHERE number = ?1";
 const LEAVES: &str =
@@ -45,8 +45,8 @@ pub(crate) fn tiles(
 }
 
 fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>, ReadError> {
-    match Source::of(tile, durable)? {
-        Source::LeafTile { index, width } => {
+    match TileSource::of(tile, durable)? {
+        TileSource::LeafTile { index, width } => {
             let stored: Option<Vec<u8>> = db
                 .prepare_cached(LEAF_TILE)?
                 .query_row([integer(index)], |row| row.get(0))
@@ -54,13 +54,13 @@ fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>,
             // If the row is missing, `check_width` reports it.
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
-        Source::Entries { first, width } => {
+        TileSource::Entries { first, width } => {
             let range = params![integer(first.get()), range_end(first.get(), width)];
             let mut statement = db.prepare_cached(LEAVES)?;
             let entries = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;
             entries.map(|entry| Ok(leaf_hash(&entry?))).collect()
         }
-        Source::Subtrees { level, first, width } => {
+        TileSource::Subtrees { level, first, width } => {
             let range = params![level, integer(first), range_end(first, width)];
             let mut statement = db.prepare_cached(SUBTREES)?;
             let hashes = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use strongroom_store::ledger::Digest;
 use strongroom_store::{
-    Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, Options,
+    Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, StoreOptions,
     PAGE_LIMIT, Position, ReadError, ReadLog, Record, SqliteLog,
 };
 use strongroom_store_testkit::BlockingLog as _;
@@ -37,7 +37,7 @@ pub(crate) struct History {
     directory: TempDir,
     runtime: Runtime,
     model: Model,
-    options: Options,
+    options: StoreOptions,
     /// Whether payloads can have hundreds of kilobytes. Otherwise they have a few.
     large: bool,
     /// Whether syncs may lie.
@@ -57,11 +57,11 @@ impl History {
         let mut random = Random::new(seed);
         let directory = tempfile::tempdir().unwrap();
         let machine = Machine::new(directory.path().to_str().unwrap(), random.next());
-        let options = Options {
+        let options = StoreOptions {
             queue: if random.once_in(3) { 3 } else { 4096 },
             batch: if random.once_in(3) { 2 } else { 1024 },
             readers: 1,
-            ..Options::default()
+            ..StoreOptions::default()
         };
         let large = random.once_in(24);
         let lies = random.once_in(3);

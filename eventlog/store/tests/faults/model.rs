@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_store::ledger::export::Pair;
+use strongroom_store::ledger::export::RawEntry;
 use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
 use strongroom_store_testkit::end_of;
@@ -11,7 +11,7 @@ use strongroom_store_testkit::end_of;
 #[derive(Default)]
 pub(crate) struct Model {
     /// The entries that must be in the log.
-    pub(crate) entries: Vec<Pair>,
+    pub(crate) entries: Vec<RawEntry>,
     pub(crate) head: Head,
     keys: BTreeMap<(String, String), StoredOutcome>,
     /// Appends that were answered with [`AppendError::Stopped`]. Each is in the log completely or
@@ -94,7 +94,7 @@ impl Model {
         for append in std::mem::take(&mut self.unknown) {
             let from = self.entries.len();
             let stored = records.get(from..from + append.entries.len()).unwrap_or_default();
-            let is_same = |(pair, record): (&Pair, &Record)| pair.entry == record.bytes;
+            let is_same = |(pair, record): (&RawEntry, &Record)| pair.entry == record.bytes;
             let is_there = stored.len() == append.entries.len() && !stored.is_empty();
             if is_there && append.entries.iter().zip(stored).all(is_same) {
                 self.make(&append);
@@ -128,7 +128,7 @@ impl Model {
 }
 
 /// The entry that this one names as the one before it.
-fn before(pair: &Pair) -> Head {
+fn before(pair: &RawEntry) -> Head {
     let entry = EntryRef::parse(&pair.entry).unwrap();
     Head { position: entry.position.previous().unwrap_or(Position::START), leaf: entry.prev }
 }

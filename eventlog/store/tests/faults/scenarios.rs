@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_store::{AppendError, AppendLog, OpenError, Options, ReadLog, SqliteLog};
+use strongroom_store::{AppendError, AppendLog, OpenError, StoreOptions, ReadLog, SqliteLog};
 use strongroom_store_testkit::BlockingLog as _;
 use strongroom_store_testkit::append_after;
 use tempfile::TempDir;
@@ -23,7 +23,7 @@ impl Setup {
     }
 
     fn open(&self) -> SqliteLog {
-        self.machine.open(&Options::default()).unwrap()
+        self.machine.open(&StoreOptions::default()).unwrap()
     }
 
     fn arm(&self, fault: Fault) {
@@ -81,7 +81,7 @@ fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
     for forgotten in [true, false] {
         let setup = Setup::new();
         setup.arm(Fault::SyncFails { at: 1, forgotten });
-        let refused = setup.machine.open(&Options::default()).map(|_| ());
+        let refused = setup.machine.open(&StoreOptions::default()).map(|_| ());
         assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
         // No call has this number, so nothing fails from now on.
         setup.arm(Fault::Kill { at: u64::MAX });

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sqlite_vfs::{DatabaseHandle, LockKind, OpenAccess, OpenOptions, Vfs};
 
-use strongroom_store::{OpenError, Options, SqliteLog};
+use strongroom_store::{OpenError, StoreOptions, SqliteLog};
 
 use crate::disk::{Disk, End, Fault};
 use crate::gate::Gate;
@@ -66,7 +66,7 @@ impl Machine {
     ///
     /// The product rewrites an existing WAL without SQLite before it opens the log (`rewrite_wal`
     /// in `eventlog/store/src/sqlite/schema.rs`). This step is simulated here.
-    pub(crate) fn open(&self, options: &Options) -> Result<SqliteLog, OpenError> {
+    pub(crate) fn open(&self, options: &StoreOptions) -> Result<SqliteLog, OpenError> {
         let path = format!("{}/log.db", self.directory);
         let written = self.disk().write_again(&format!("{path}-wal"));
         written.map_err(|error| OpenError::Unavailable(error.to_string()))?;
@@ -74,7 +74,7 @@ impl Machine {
     }
 
     /// Opens the log like a second process, while it is open.
-    pub(crate) fn open_second(&self, options: &Options) -> Result<SqliteLog, OpenError> {
+    pub(crate) fn open_second(&self, options: &StoreOptions) -> Result<SqliteLog, OpenError> {
         SqliteLog::open_with(format!("{}/log.db", self.directory), options)
     }
 

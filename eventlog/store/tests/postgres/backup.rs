@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_store::{AppendLog, Options, PostgresAudit, RawLog, ReadLog};
+use strongroom_store::{AppendLog, StoreOptions, PostgresAudit, RawLog, ReadLog};
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::{audit_all, verify_all};
 
@@ -60,7 +60,7 @@ async fn a_base_backup_under_load_starts_as_a_server_of_its_own() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     // The original isn't affected by changes of its copy.
-    let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
+    let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit_all(&mut audit).await.unwrap(), audit.head().await.unwrap());
     check(&url, &writer.acknowledged).await;
 }

@@ -4,7 +4,7 @@
 use sqlx::Connection;
 use sqlx::postgres::PgConnection;
 use strongroom_store::ledger::PAYLOAD_LIMIT;
-use strongroom_store::{AppendError, AppendLog, LogLocation, Options, PostgresLog, ReadLog};
+use strongroom_store::{AppendError, AppendLog, LogLocation, StoreOptions, PostgresLog, ReadLog};
 use strongroom_store_testkit::verify_all;
 use strongroom_store_testkit::{
     append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,
@@ -13,18 +13,18 @@ use strongroom_store_testkit::{
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
-async fn fresh(options: &Options) -> PostgresLog {
+async fn fresh(options: &StoreOptions) -> PostgresLog {
     PostgresLog::open(&shared().database(), options).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_conforms() {
-    suite(async || fresh(&Options::default()).await).await;
+    suite(async || fresh(&StoreOptions::default()).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_conforms_with_one_append_a_batch() {
-    let options = Options { batch: 1, readers: 1, ..Options::default() };
+    let options = StoreOptions { batch: 1, readers: 1, ..StoreOptions::default() };
     suite(async || fresh(&options).await).await;
 }
 
@@ -38,7 +38,7 @@ async fn key_values_are_beside_the_log() {
       CREATE ROLE auditor LOGIN IN ROLE strongroom_reader";
     cluster.sql(name, roles);
     let location: LogLocation = cluster.url("server", name).parse().unwrap();
-    let options = Options::default();
+    let options = StoreOptions::default();
     let file = std::path::Path::new("/missing/state.db");
     key_values_suite(async || location.key_values(&options, file).await.unwrap()).await;
     let values = "SELECT value FROM strongroom_state.key_values";
@@ -49,7 +49,7 @@ async fn key_values_are_beside_the_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
-    let log = fresh(&Options::default()).await;
+    let log = fresh(&StoreOptions::default()).await;
     let payloads: [&[u8]; 5] = [
         br#"[ { "b" : 1e999, "a":[1.50, -0], "a" : "\u0000\ud800 \/" }	]"#,
         "[\"späß\u{2028}\u{feff}\"]".as_bytes(),
@@ -94,7 +94,7 @@ async fn a_view_numbers_the_events_of_each_stream() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_ends_with_the_record_that_fills_it() {
-    let log = fresh(&Options::default()).await;
+    let log = fresh(&StoreOptions::default()).await;
     for _ in 0..8 {
         log.append(append_payloads(log.head(), [long_payload(1_000_000)])).await.unwrap();
     }
@@ -110,9 +110,9 @@ async fn a_page_ends_with_the_record_that_fills_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_url_opens_as_a_log_and_for_audit() {
     let location: LogLocation = shared().database().parse().unwrap();
-    let log = location.open(&Options::default()).await.unwrap();
+    let log = location.open(&StoreOptions::default()).await.unwrap();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    let mut audit = location.audit(&Options::default()).await.unwrap();
+    let mut audit = location.audit(&StoreOptions::default()).await.unwrap();
     assert_eq!(audit.head().await.unwrap(), log.head());
     assert_eq!(audit.raw_after(0, 10).await.unwrap().len(), 1);
     assert_eq!(audit.raw_after(1, 10).await.unwrap(), []);
@@ -121,7 +121,7 @@ async fn a_url_opens_as_a_log_and_for_audit() {
 /// Each append has its own batch.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
-    let log = fresh(&Options { batch: 1, ..Options::default() }).await;
+    let log = fresh(&StoreOptions { batch: 1, ..StoreOptions::default() }).await;
     for number in 0..20 {
         let head = log.head();
         let appends: Vec<_> = (0..8).map(|_| log.append(request(head, "tester", number))).collect();

@@ -28,7 +28,7 @@ mod writer;
 use std::sync::OnceLock;
 
 use cluster::Cluster;
-use strongroom_store::{Options, PostgresLog};
+use strongroom_store::{StoreOptions, PostgresLog};
 
 /// The tests share this server, and each has its own databases. Tests that kill a server start
 /// another one.
@@ -38,7 +38,7 @@ fn shared() -> &'static Cluster {
 }
 
 async fn open(url: &str) -> PostgresLog {
-    PostgresLog::open(url, &Options::default()).await.unwrap()
+    PostgresLog::open(url, &StoreOptions::default()).await.unwrap()
 }
 
 fn database(url: &str) -> &str {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use strongroom_store::{
-    AppendLog, OpenError, Options, PostgresAudit, PostgresLog, RawLog, ReadLog,
+    AppendLog, OpenError, StoreOptions, PostgresAudit, PostgresLog, RawLog, ReadLog,
 };
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::verify_all;
@@ -16,7 +16,7 @@ use strongroom_store_testkit::verify_all;
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
 
-async fn refusal(url: &str, options: &Options) -> OpenError {
+async fn refusal(url: &str, options: &StoreOptions) -> OpenError {
     match PostgresLog::open(url, options).await {
         Ok(_) => panic!("{url} was opened"),
         Err(error) => error,
@@ -24,7 +24,7 @@ async fn refusal(url: &str, options: &Options) -> OpenError {
 }
 
 async fn is_refused(url: &str, reason: &str) {
-    let error = refusal(url, &Options::default()).await;
+    let error = refusal(url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::Refused(_)), "{error:?}");
     assert!(error.to_string().contains(reason), "{error} does not say: {reason}");
 }
@@ -61,9 +61,9 @@ async fn a_server_that_can_lose_a_commit_is_refused() {
     cluster.kill();
     fs::write(cluster.data().join("standby.signal"), "").unwrap();
     cluster.restart();
-    let error = refusal(&url, &Options::default()).await;
+    let error = refusal(&url, &StoreOptions::default()).await;
     assert!(error.to_string().contains("this server is a standby"), "{error}");
-    let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
+    let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit.head().await.unwrap().position.get(), 1);
 }
 
@@ -103,7 +103,7 @@ async fn a_password_comes_from_its_file_alone() {
         let path = folder.path().join(name);
         fs::write(&path, text).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-        Options { password_file: Some(path), ..Options::default() }
+        StoreOptions { password_file: Some(path), ..StoreOptions::default() }
     };
     for (options, reason) in [
         (file("wrong", "falsch", 0o600), "password authentication failed"),
@@ -197,13 +197,13 @@ fn escaped(folder: &Path) -> String {
 async fn what_is_no_log_or_of_another_format_is_named() {
     let url = shared().database();
     shared().sql(database(&url), "CREATE SCHEMA strongroom_log");
-    let error = refusal(&url, &Options::default()).await;
+    let error = refusal(&url, &StoreOptions::default()).await;
     assert!(error.to_string().contains("permission denied"), "{error}");
     let grant = "GRANT USAGE ON SCHEMA strongroom_log TO strongroom_sequencer";
     // Another test may have created the roles.
     drop(open(&shared().database()).await);
     shared().sql(database(&url), grant);
-    let error = refusal(&url, &Options::default()).await;
+    let error = refusal(&url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::NotALog), "{error:?}");
 
     let url = shared().database();
@@ -211,9 +211,9 @@ async fn what_is_no_log_or_of_another_format_is_named() {
     let newer = "ALTER TABLE strongroom_log.format DISABLE TRIGGER ALL;
       UPDATE strongroom_log.format SET format = 9";
     shared().sql(database(&url), newer);
-    let error = refusal(&url, &Options::default()).await;
+    let error = refusal(&url, &StoreOptions::default()).await;
     assert!(matches!(error, OpenError::Format { actual: 9, expected: 1 }), "{error:?}");
-    let missing = refusal(&shared().url("postgres", "nothing"), &Options::default()).await;
+    let missing = refusal(&shared().url("postgres", "nothing"), &StoreOptions::default()).await;
     assert!(matches!(missing, OpenError::Refused(_)), "{missing:?}");
 }
 
@@ -230,7 +230,7 @@ async fn a_log_with_a_damaged_end_or_tree_is_not_opened() {
         "leaf_tiles; DELETE FROM strongroom_log.leaf_tiles",
     ] {
         let url = damaged(change).await;
-        let error = refusal(&url, &Options::default()).await;
+        let error = refusal(&url, &StoreOptions::default()).await;
         assert!(matches!(error, OpenError::Damaged(_)), "{change}: {error:?}");
     }
     // A leaf below a full subtree isn't needed to continue. Its damage is found when it is read.

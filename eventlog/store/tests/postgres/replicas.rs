@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_eventlog::Digest;
 use strongroom_store::{
-    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Options, Position,
+    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, StoreOptions, Position,
     PostgresLog, ReadLog,
 };
 use strongroom_store_testkit::append_after;
@@ -29,7 +29,7 @@ async fn of_several_hosts_the_only_primary_is_used() {
     drop(open(&url).await);
     let other = primary.backup();
     let location = location([&other, &primary], database(&url));
-    let options = Options::default();
+    let options = StoreOptions::default();
     let error = location.open(&options).await.err().unwrap();
     assert!(error.to_string().contains("both primaries"), "{error}");
 
@@ -72,7 +72,7 @@ async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
     let silence = format!("ALTER DATABASE {} SET client_min_messages = error", database(&url));
     cluster.sql("postgres", &silence);
     let log = open(&url).await;
-    let options = Options::default();
+    let options = StoreOptions::default();
     let location = LogLocation::Postgres(url.clone());
     let values = location.key_values(&options, "unused".as_ref()).await.unwrap();
     assert!(log.commits_alone().await.unwrap());

@@ -2,7 +2,7 @@
 //! and no lost acknowledgement. Whoever opens the log starts a new *term*, and the database refuses
 //! batches of older ones.
 
-use strongroom_store::{AppendError, AppendLog, Head, OpenError, Options, PostgresLog, ReadLog};
+use strongroom_store::{AppendError, AppendLog, Head, OpenError, StoreOptions, PostgresLog, ReadLog};
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::verify_all;
 
@@ -13,7 +13,7 @@ use crate::{database, open, shared};
 async fn a_second_sequencer_is_refused_while_the_first_lives() {
     let url = shared().database();
     let log = open(&url).await;
-    let second = PostgresLog::open(&url, &Options::default()).await.map(|_| ());
+    let second = PostgresLog::open(&url, &StoreOptions::default()).await.map(|_| ());
     assert!(matches!(second, Err(OpenError::Locked { .. })), "{second:?}");
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     drop(log);

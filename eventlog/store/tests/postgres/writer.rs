@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
-    AppendError, OpenError, Options, Position, PostgresAudit, PostgresLog, RawLog,
+    AppendError, OpenError, StoreOptions, Position, PostgresAudit, PostgresLog, RawLog,
 };
 use strongroom_store_testkit::{Shared, TreeTables, answered, audit_all, request, requested};
 
@@ -147,7 +147,7 @@ impl Drop for Writer {
 /// Checks that the log is valid, with its tree, and has every acknowledged append
 /// exactly once, with its outcome.
 pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
-    let mut audit = PostgresAudit::open_read_only(url, &Options::default()).await.unwrap();
+    let mut audit = PostgresAudit::open_read_only(url, &StoreOptions::default()).await.unwrap();
     let head = audit_all(&mut audit).await.unwrap();
     check_tree(url).await.unwrap();
     assert!(head.position.get() >= acknowledged.len() as u64);
@@ -202,7 +202,7 @@ async fn check_tree(url: &str) -> Result<(), sqlx::Error> {
 pub(crate) async fn open_when_free(url: &str, timeout: std::time::Duration) -> PostgresLog {
     let start = std::time::Instant::now();
     loop {
-        match PostgresLog::open(url, &Options::default()).await {
+        match PostgresLog::open(url, &StoreOptions::default()).await {
             Err(OpenError::Locked { .. } | OpenError::Unavailable(_))
                 if start.elapsed() < timeout =>
             {

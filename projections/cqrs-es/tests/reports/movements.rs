@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use strongroom_cqrs_es::domain::account::{AccountEvent, LedgerAccount};
 use strongroom_cqrs_es::domain::{Event, Position};
-use strongroom_cqrs_es::store::{LogLocation, Options};
+use strongroom_cqrs_es::store::{LogLocation, StoreOptions};
 use strongroom_cqrs_es::{Events, Ledger};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let log: LogLocation = arguments.next().ok_or("name a log")?.parse()?;
     let client = arguments.next().ok_or("name a client")?;
     let mut movements = Movements { client, ..Movements::default() };
-    let mut events = Events::after(log.audit(&Options::default()).await?, Position::START);
+    let mut events = Events::after(log.audit(&StoreOptions::default()).await?, Position::START);
     events.update(&mut movements).await?;
     println!("{}", movements.lines.join("\n"));
     Ok(())

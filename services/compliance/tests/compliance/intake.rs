@@ -42,7 +42,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::{CLIENT, MAKER, key_of, label, sign};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::{clock, state::ServerState};
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 use tokio::{
     net::TcpListener,
     time::{sleep, timeout},
@@ -75,7 +75,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> Entrance {
     let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase).unwrap());
     let location = LogLocation::Sqlite(folder.join("log.db"));
     let file = folder.join("state.db");
-    let options = Options::default();
+    let options = StoreOptions::default();
     let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await.unwrap();
     let log = vasp.custody.log();
     let has_started = Arc::new(AtomicBool::new(false));

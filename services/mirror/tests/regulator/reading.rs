@@ -14,7 +14,7 @@ use strongroom_chains_testkit::{
     witnesses::{cosigned, witness_policy},
 };
 use strongroom_domain_testkit::checkpoints::tree_head;
-use strongroom_eventlog::{Receipt, export::Pair, leaf_hash};
+use strongroom_eventlog::{Receipt, export::RawEntry, leaf_hash};
 use strongroom_projections::REPORTS;
 use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
@@ -44,7 +44,7 @@ fn code(fault: Fault) -> i32 {
 struct Mirror {
     directory: tempfile::TempDir,
     /// The institution's entries. They are the same for every mirror, because keys and times are fixed.
-    pairs: Vec<Pair>,
+    pairs: Vec<RawEntry>,
     genesis: String,
     database: String,
 }
@@ -54,14 +54,14 @@ impl Mirror {
         Self::supervising(scenario::sample().entries)
     }
 
-    fn supervising(pairs: Vec<Pair>) -> Self {
+    fn supervising(pairs: Vec<RawEntry>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let genesis = leaf_hash(&pairs[0].entry).to_string();
         Self { directory, pairs, genesis, database: cluster().database() }
     }
 
     /// Reads an export of these entries.
-    fn reads(&self, pairs: &[Pair], more: &[&str]) -> (i32, String) {
+    fn reads(&self, pairs: &[RawEntry], more: &[&str]) -> (i32, String) {
         let export = self.directory.path().join("export.jsonl");
         fs::write(&export, export_bytes(pairs)).unwrap();
         let arguments = ["read", export.to_str().unwrap(), "--genesis", &self.genesis];

@@ -16,7 +16,7 @@ use strongroom_cli::{Say, card::write_public, read_file, wait_for};
 use strongroom_secrets::{Existing, Sealer, make_private_folder, read_secret, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{
-    AppendLog, LogLocation, OpenError, Options,
+    AppendLog, LogLocation, OpenError, StoreOptions,
     copy::{CopyError, catch_up, check},
 };
 
@@ -71,7 +71,7 @@ impl BackUpServer {
             let mut source =
                 log_backend::audit(&config.log_location(), &config.log_options()).await?;
             // Its lock also keeps a second backup out of the folder until this one is finished.
-            let target = LogLocation::Sqlite(backup.log()).open(&Options::default()).await?;
+            let target = LogLocation::Sqlite(backup.log()).open(&StoreOptions::default()).await?;
             let before = target.head().position.get();
             let state = configured_state(&config, &sealer).await?.export().await?;
             let head = catch_up(source.as_mut(), target.as_ref(), progress("backed up")).await;
@@ -156,7 +156,7 @@ impl RestoreServer {
 
 /// Adds the backup's entries that the log lacks. Returns their number.
 async fn restore_log(backup: &DataDirectory, log: &dyn AppendLog) -> Result<u64> {
-    let mut source = LogLocation::Sqlite(backup.log()).audit(&Options::default()).await?;
+    let mut source = LogLocation::Sqlite(backup.log()).audit(&StoreOptions::default()).await?;
     // The backup is read completely first, because a log never gives an entry back.
     check(source.as_mut()).await?;
     let before = log.head().position.get();
@@ -191,7 +191,7 @@ async fn configured_state(config: &Config, sealer: &Arc<Sealer>) -> Result<Serve
 
 async fn backup_state(backup: &DataDirectory, sealer: &Arc<Sealer>) -> Result<ServerState> {
     let log = LogLocation::Sqlite(backup.log());
-    Ok(ServerState::open(&log, &Options::default(), &backup.state(), Arc::clone(sealer)).await?)
+    Ok(ServerState::open(&log, &StoreOptions::default(), &backup.state(), Arc::clone(sealer)).await?)
 }
 
 /// Fails if `target` is the folder `source` itself, or has the keys of another server than the one of `files`.

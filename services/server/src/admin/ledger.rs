@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use strongroom_cli::{Say, wait_for};
-use strongroom_eventlog::export::Writer;
+use strongroom_eventlog::export::ExportWriter;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
     ExportFile, LogLocation, Position,
@@ -110,7 +110,7 @@ pub(crate) struct Export {
 impl Export {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let out = OutputFile::create(&self.to)?;
-        let mut writer = Writer::new(BufWriter::new(out.file()));
+        let mut writer = ExportWriter::new(BufWriter::new(out.file()));
         let show_progress = progress("exported");
         let mut entries = Position::START;
         log::each_row(&self.config.read()?, |row| {

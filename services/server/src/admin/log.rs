@@ -10,7 +10,7 @@ use strongroom_domain::{RecordedEntry, State, audit::VerifiedState};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
-    AppendLog, LocationError, LogLocation, OpenError, Options, PAGE_LIMIT, RawLog, RawRow,
+    AppendLog, LocationError, LogLocation, OpenError, StoreOptions, PAGE_LIMIT, RawLog, RawRow,
 };
 
 use crate::{data_directory::DataDirectory, log_backend};
@@ -48,8 +48,8 @@ pub(super) fn location(text: &str) -> Result<LogLocation, OpenError> {
     text.parse().map_err(|error: LocationError| OpenError::Refused(error.to_string()))
 }
 
-pub(super) fn options(password_file: Option<&PathBuf>) -> Options {
-    Options { password_file: password_file.cloned(), ..Options::default() }
+pub(super) fn options(password_file: Option<&PathBuf>) -> StoreOptions {
+    StoreOptions { password_file: password_file.cloned(), ..StoreOptions::default() }
 }
 
 /// Calls `each` with every entry of the server's log, without verifying it.

@@ -192,7 +192,7 @@ mod tests {
     use anyhow::anyhow;
     use strongroom_secrets::{Sealer, Secret};
     use strongroom_service::state::ServerState;
-    use strongroom_store::{LogLocation, Options};
+    use strongroom_store::{LogLocation, StoreOptions};
 
     use super::*;
     use strongroom_cli::card::random_person;
@@ -203,7 +203,7 @@ mod tests {
         let sealer = Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
         let log = LogLocation::Sqlite(folder.path().join("log.db"));
         let file = folder.path().join("state.db");
-        let state = ServerState::open(&log, &Options::default(), &file, Arc::new(sealer)).await;
+        let state = ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
         let tokens = Tokens(state.unwrap());
         let roles = BTreeSet::from([Role::Auditor]);
         let grant = Grant { person: random_person(), roles, bounds: Bounds::default() };

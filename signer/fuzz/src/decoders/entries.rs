@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use strongroom_domain::{RecordedEntry, SignerId, State, decide};
-use strongroom_eventlog::{Chain, EntryRef, leaf_hash};
+use strongroom_eventlog::{HashChain, EntryRef, leaf_hash};
 use strongroom_signer::follower::{Follower, JournalState, TrustAnchor, ReplayedState};
 
 /// The log from which the seeds of `entry` were taken.
@@ -33,7 +33,7 @@ fn recorded_log() -> Vec<RecordedEntry> {
 pub(super) fn read(bytes: &[u8]) -> bool {
     let mut lines = bytes.splitn(2, |byte| *byte == b'\n');
     let (Some(line), Some(payload)) = (lines.next(), lines.next()) else { return false };
-    let _ = Chain::start().extend(line, payload);
+    let _ = HashChain::start().extend(line, payload);
     let Ok(entry) = EntryRef::parse(line) else { return false };
     assert_eq!(entry.encode().unwrap(), line);
     let Ok(read) = RecordedEntry::read(&entry, leaf_hash(line), payload) else { return false };

@@ -2,8 +2,8 @@
 
 use std::io::BufReader;
 use strongroom_eventlog::{
-    Chain,
-    export::{Pair, Reader, Writer},
+    HashChain,
+    export::{RawEntry, ExportReader, ExportWriter},
 };
 
 #[allow(
@@ -34,10 +34,10 @@ pub(super) fn journal(bytes: &[u8]) -> bool {
 
 /// Reads a copy of the log. Writing its entries again must give the same bytes.
 pub(super) fn copy(bytes: &[u8]) -> bool {
-    let mut reader = Reader::new(BufReader::new(bytes));
-    let mut chain = Chain::start();
-    let mut pair = Pair::default();
-    let mut writer = Writer::new(Vec::new());
+    let mut reader = ExportReader::new(BufReader::new(bytes));
+    let mut chain = HashChain::start();
+    let mut pair = RawEntry::default();
+    let mut writer = ExportWriter::new(Vec::new());
     loop {
         match reader.read(&mut pair) {
             Ok(true) => {}

@@ -22,7 +22,7 @@ use strongroom_secrets::{Sealer, read_secret};
 use strongroom_server::ServerArguments;
 use strongroom_server::data_directory::DataDirectory;
 use strongroom_service::{clock, state::ServerState};
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 use tempfile::TempDir;
 
 use super::{ledger, witnesses};
@@ -166,7 +166,7 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
     runtime.block_on(async {
         let log = LogLocation::Sqlite(folder.join("data/log.db"));
         let file = folder.join("data/state.db");
-        let state = ServerState::open(&log, &Options::default(), &file, Arc::clone(sealer)).await;
+        let state = ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
         let state = state.unwrap();
         for (name, _, roles) in PEOPLE {
             let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use serde_json::{Value, json};
 use strongroom_api::access::{Credentials, People};
 use strongroom_service::state::{ServerState, StateError};
-use strongroom_store::{LogLocation, Options};
+use strongroom_store::{LogLocation, StoreOptions};
 
 use crate::home::{Browser, ServerHome, TestClock, person};
 
@@ -155,7 +155,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
     let log = LogLocation::Sqlite(home.path("data/log.db"));
     let file = home.path("data/state.db");
     let sealer = Arc::clone(&home.sealer);
-    let state = ServerState::open(&log, &Options::default(), &file, sealer).await.unwrap();
+    let state = ServerState::open(&log, &StoreOptions::default(), &file, sealer).await.unwrap();
     let count = |credentials: &mut Credentials| {
         let mut json = serde_json::to_value(&*credentials).unwrap();
         json["account"]["passkeys"][0]["passkey"]["cred"]["counter"] = json!(1000);

@@ -5,14 +5,14 @@ use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, CLEARANCES, CLIENTS, COUNTERPARTIES, Column,
     DAILY_BALANCES, DEPOSITS, DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, HOLDINGS, HOLDS, KEYS,
     LISTS, NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, REFUSALS,
-    RESERVE_REMARKS, RESERVES, Report, SIGNERS, TRANSFERS, VISITS, WALLETS,
+    RESERVE_REMARKS, RESERVES, Projection, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
 
 /// Where a report is offered.
 pub struct Endpoint {
-    pub report: &'static Report,
+    pub report: &'static Projection,
     pub path: &'static str,
     /// The operation that returns the list.
     pub action: &'static str,
@@ -28,11 +28,11 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    const fn list(report: &'static Report, path: &'static str, action: &'static str) -> Self {
+    const fn list(report: &'static Projection, path: &'static str, action: &'static str) -> Self {
         Self { report, path, action, item: None, details: &[], default: None, newest: false }
     }
 
-    const fn newest(report: &'static Report, path: &'static str, action: &'static str) -> Self {
+    const fn newest(report: &'static Projection, path: &'static str, action: &'static str) -> Self {
         Self { newest: true, ..Self::list(report, path, action) }
     }
 

@@ -9,7 +9,7 @@ use strongroom_api::{
     rest::{Next, Problem, encoded, read_query},
 };
 use strongroom_domain::{Asset, Date, Network, Timestamp};
-use strongroom_projections::{Filter, Kind, Page as RowRange, Report, Row};
+use strongroom_projections::{Filter, Kind, Page as RowRange, Projection, Row};
 
 use crate::{
     escape::{Markup, markup},
@@ -134,7 +134,7 @@ fn parameter<'a>(parameters: &'a [(String, String)], name: &str) -> Option<&'a s
 }
 
 /// Finds the API's route for a report.
-pub(super) fn endpoint(report: &'static Report) -> Result<&'static Endpoint, Failure> {
+pub(super) fn endpoint(report: &'static Projection) -> Result<&'static Endpoint, Failure> {
     let endpoint =
         ENDPOINTS.iter().find(|endpoint| endpoint.report.name == report.name && !endpoint.newest);
     endpoint.ok_or_else(|| Failure::NotFound { what: "report", id: report.name.to_owned() })
@@ -144,7 +144,7 @@ impl PageContext {
     /// Reads the rows of a report that the page's URL asks for. The URL may also have the API's other parameters.
     pub(super) async fn list(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filters: &[ListFilter],
     ) -> Result<Listing, Problem> {
         let endpoint = endpoint(report)?;
@@ -224,14 +224,14 @@ impl PageContext {
     }
 
     /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the person may not read them.
-    pub(super) async fn named(&self, report: &'static Report) -> Result<Vec<Named>, Failure> {
+    pub(super) async fn named(&self, report: &'static Projection) -> Result<Vec<Named>, Failure> {
         self.named_where(report, Filter::default()).await
     }
 
     /// Reads the names of the rows that fit a filter.
     pub(super) async fn named_where(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: Filter,
     ) -> Result<Vec<Named>, Failure> {
         let rows = self.readable(report, filter, MAX_NAMES).await?;
@@ -249,7 +249,7 @@ impl PageContext {
     /// Reads the row with this key.
     pub(super) async fn row(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         key: impl Display,
     ) -> Result<Row, Failure> {
         self.application.row(&self.caller, report, key).await
@@ -258,7 +258,7 @@ impl PageContext {
     /// Reads the newest rows of a report. There are none if the person may not list it.
     pub(super) async fn readable(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<Row>, Failure> {
@@ -271,7 +271,7 @@ impl PageContext {
     /// Reads the newest rows of a report, without asking for a permission.
     pub(super) async fn newest(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<Row>, Failure> {

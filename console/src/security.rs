@@ -11,7 +11,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
 use strongroom_domain::{SignerId, Timestamp, labels::LabelTarget};
-use strongroom_projections::{FREEZES, Filter, REFUSALS, Report, Row, SIGNERS};
+use strongroom_projections::{FREEZES, Filter, REFUSALS, Projection, Row, SIGNERS};
 use uuid::Uuid;
 
 use crate::{
@@ -83,7 +83,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 /// Reads the newest rows. There are none if the person may not read them, or if the reports are behind the log.
 pub(super) async fn readable_rows(
     context: &PageContext,
-    report: &'static Report,
+    report: &'static Projection,
     filter: Filter,
 ) -> Result<Vec<Row>, Failure> {
     if context.behind.is_some() {

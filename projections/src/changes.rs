@@ -27,7 +27,7 @@ pub struct Changes {
 
 /// A row that an entry created, changed or removed.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Change {
+pub struct RowChange {
     pub report: &'static str,
     /// The row's number in its report, which no other row ever gets.
     pub row: u64,
@@ -50,7 +50,7 @@ impl Changes {
     }
 
     /// Applies the next entry of a log that the caller has verified. Returns the rows that it changed.
-    pub fn apply(&self, recorded: RecordedEntry, actor: String) -> Result<Vec<Change>, RunError> {
+    pub fn apply(&self, recorded: RecordedEntry, actor: String) -> Result<Vec<RowChange>, RunError> {
         let position = recorded.head.position;
         apply::batch(&self.db, &[Entry { recorded, actor }])?;
         let written = mem::take(&mut *self.written.lock().unwrap_or_else(PoisonError::into_inner));
@@ -60,7 +60,7 @@ impl Changes {
             let Some(report) = REPORTS.iter().find(|report| report.name == table) else { continue };
             let rows = Rows::new(&self.db, report, position);
             let content = rows.numbered(row).map_err(|error| error.at(position))?;
-            changes.push(Change { report: report.name, row: row.unsigned_abs(), content });
+            changes.push(RowChange { report: report.name, row: row.unsigned_abs(), content });
         }
         Ok(changes)
     }

@@ -1,6 +1,6 @@
 //! Columns of reports: what they contain, and how SQLite stores it.
 
-use crate::Report;
+use crate::Projection;
 use rusqlite::types::Value as Cell;
 use serde_json::Value;
 use strongroom_domain::ClientId;
@@ -39,7 +39,7 @@ pub enum Lookup {
     /// By its whole text. The column must be filterable.
     Whole,
     /// By whatever finds the row of this report whose key it contains. The column must be filterable.
-    Through(&'static Report),
+    Through(&'static Projection),
     /// By a range of days. The column must have the time of the entry that created the row.
     Days,
 }
@@ -66,7 +66,7 @@ pub enum Kind {
     /// Any number of such objects. No report stores them: the API adds them to the rows that it returns.
     Objects(&'static [Column]),
     /// All rows of another report that have this row's key in a column of the same name.
-    Rows(&'static Report),
+    Rows(&'static Projection),
 }
 
 impl Column {
@@ -165,7 +165,7 @@ impl Column {
 
     pub const fn rows(
         name: &'static str,
-        report: &'static Report,
+        report: &'static Projection,
         description: &'static str,
     ) -> Self {
         Self::new(Kind::Rows(report), name, description)

@@ -36,7 +36,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Report`]: a table's columns, and how events change its rows. [`REPORTS`] lists all
+//! - [`Projection`]: a table's columns, and how events change its rows. [`REPORTS`] lists all
 //! - [`Projections`]: a file (`read.db`) that [`Projections::run`] keeps up to date with a log
 //! - [`View`]: reads a snapshot of it
 //! - [`Changes`]: feeds other databases
@@ -58,13 +58,13 @@ mod search;
 mod totals;
 mod view;
 
-pub use changes::{Change, Changes};
+pub use changes::{RowChange, Changes};
 pub use column::{Column, Kind, Lookup};
 pub use error::{Behind, FoldError, OpenError, QueryError, RunError};
 pub use read_model::Projections;
 pub use reader::ReadOnly;
 pub use rebuild::Rebuild;
-pub use report::{LoggedEvent, Owner, Report, Rows};
+pub use report::{LoggedEvent, Owner, Projection, Rows};
 pub use reports::*;
 pub use row::Row;
 pub use totals::{Balance, Sides};

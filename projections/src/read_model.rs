@@ -6,7 +6,7 @@
 //! these two stages makes it happen at once. After a crash, the entries that weren't committed are applied again.
 
 use crate::{
-    Filter, Report, Row,
+    Filter, Projection, Row,
     apply::{self, Entry},
     error::{Behind, OpenError, QueryError, RunError},
     reader::Pool,
@@ -114,7 +114,7 @@ impl Projections {
     /// no entry is applied meanwhile, and because this runs on the caller's thread.
     pub async fn find_applied(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<Row>, QueryError> {
         let writer = self.writer.lock().await;

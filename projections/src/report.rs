@@ -14,7 +14,7 @@ use strongroom_domain::{
 /// their indexes, because each name would be compared with all others.
 pub(crate) const FIRST_OWN_COLUMN: usize = 2;
 
-pub struct Report {
+pub struct Projection {
     /// The name of its table.
     pub name: &'static str,
     /// What the API calls one row.
@@ -76,7 +76,7 @@ impl LoggedEvent<'_> {
     }
 }
 
-impl Report {
+impl Projection {
     pub(crate) fn create_table(&self) -> String {
         // With AUTOINCREMENT, a new row never gets the number of a deleted one, after which a list may go on.
         // That costs a write for each row, so reports that only ever add rows do without it.
@@ -158,14 +158,14 @@ impl Report {
 #[derive(Clone, Copy)]
 pub struct Rows<'a> {
     db: &'a Connection,
-    report: &'static Report,
+    report: &'static Projection,
     position: Position,
 }
 
 impl<'a> Rows<'a> {
     pub(crate) const fn new(
         db: &'a Connection,
-        report: &'static Report,
+        report: &'static Projection,
         position: Position,
     ) -> Self {
         Self { db, report, position }
@@ -174,7 +174,7 @@ impl<'a> Rows<'a> {
     /// The rows of another report: to read them, or to fill a report that has no fold of its own. Reports before this
     /// one in [`crate::REPORTS`] contain the event already.
     #[must_use]
-    pub const fn of_report(&self, report: &'static Report) -> Self {
+    pub const fn of_report(&self, report: &'static Projection) -> Self {
         Self { db: self.db, report, position: self.position }
     }
 

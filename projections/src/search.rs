@@ -2,7 +2,7 @@
 //! of a reference. Each column's [`Lookup`] says what applies to it.
 
 use crate::{
-    ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Report, Row,
+    ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Projection, Row,
     SIGNERS, TRANSFERS, View, WALLETS, error::QueryError,
 };
 use rusqlite::{params_from_iter, types::Value as Cell};
@@ -17,11 +17,11 @@ const MIN_PART_LENGTH: usize = 3;
 const MAX_PART_LENGTH: usize = 200;
 
 /// Reports whose rows are found by their own id and their own texts. Those with names come first.
-static SEARCHED: [&Report; 9] =
+static SEARCHED: [&Projection; 9] =
     [&CLIENTS, &WALLETS, &ACCOUNTS, &SIGNERS, &TRANSFERS, &DEPOSITS, &PROPOSALS, &KEYS, &FREEZES];
 
 /// Queries that return ids of a report's rows. `?1` is the text, and all texts that begin with it are below `?2`.
-static BY_TEXT: [(&Report, &str); 5] = [
+static BY_TEXT: [(&Projection, &str); 5] = [
     (&WALLETS, "SELECT wallet FROM addresses WHERE address = ?1"),
     (&ACCOUNTS, "SELECT account FROM addresses WHERE address = ?1 AND account IS NOT NULL"),
     (&TRANSFERS, "SELECT [transaction] FROM attempts WHERE txid = ?1"),
@@ -68,7 +68,7 @@ struct TextMatch {
 }
 
 /// Returns all ways in which a text can fit a column.
-fn text_matches(report: &Report, column: &Column, text: &str) -> Vec<TextMatch> {
+fn text_matches(report: &Projection, column: &Column, text: &str) -> Vec<TextMatch> {
     let table = report.name;
     let name = column.name;
     let by_condition = |condition: String, values: Vec<Cell>| TextMatch {
@@ -136,7 +136,7 @@ impl View<'_> {
     /// there are more, SQLite fills a page sooner by testing the rows in the page's order.
     pub(crate) fn narrow_to_texts(
         &self,
-        report: &Report,
+        report: &Projection,
         texts: &[String],
         max_rows: usize,
     ) -> Result<Narrowing, QueryError> {
@@ -174,8 +174,8 @@ impl View<'_> {
         text: &str,
         clients: Option<&BTreeSet<ClientId>>,
         limit: usize,
-    ) -> Result<Vec<(&'static Report, Row)>, QueryError> {
-        let mut ids: Vec<(&'static Report, String)> = Vec::new();
+    ) -> Result<Vec<(&'static Projection, Row)>, QueryError> {
+        let mut ids: Vec<(&'static Projection, String)> = Vec::new();
         for report in SEARCHED {
             ids.extend(self.own_ids(report, text, limit)?.into_iter().map(|id| (report, id)));
         }
@@ -200,7 +200,7 @@ impl View<'_> {
     /// Finds the ids of rows by their own id or texts, without what they have of other things.
     fn own_ids(
         &self,
-        report: &Report,
+        report: &Projection,
         text: &str,
         limit: usize,
     ) -> Result<Vec<String>, QueryError> {

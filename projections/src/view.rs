@@ -4,7 +4,7 @@
 //! which it reads too many rows, the query of a page names a better one, and it is refused after too many steps.
 
 use crate::{
-    Kind, Owner, Report, Row, apply,
+    Kind, Owner, Projection, Row, apply,
     error::QueryError,
     report::{FIRST_OWN_COLUMN, stored_number},
     search::Narrowing,
@@ -136,7 +136,7 @@ impl<'a> View<'a> {
     /// others follow.
     pub fn page(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: &Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), QueryError> {
@@ -169,7 +169,7 @@ impl<'a> View<'a> {
     /// Returns the conditions for a filter's search and its days.
     fn narrowing(
         &self,
-        report: &Report,
+        report: &Projection,
         filter: &Filter,
         page: Page,
     ) -> Result<Narrowing, QueryError> {
@@ -200,7 +200,7 @@ impl<'a> View<'a> {
     /// go back, so days are a range of rows.
     fn rows_of_days(
         &self,
-        report: &Report,
+        report: &Projection,
         first_day: Option<Date>,
         last_day: Option<Date>,
     ) -> Result<(u64, u64), QueryError> {
@@ -247,7 +247,7 @@ impl<'a> View<'a> {
     }
 
     /// Returns the SQL that names the index to use, if SQLite could choose one with which it reads too many rows.
-    fn index(&self, report: &'static Report, filter: &Filter) -> Result<String, QueryError> {
+    fn index(&self, report: &'static Projection, filter: &Filter) -> Result<String, QueryError> {
         // Finds the rows of a few clients without reading those of all others.
         if let (Some(_), Some(owner)) = (&filter.clients, report.owner) {
             return Ok(format!(" INDEXED BY [{}_by_{}]", report.name, owner.column()));
@@ -272,7 +272,7 @@ impl<'a> View<'a> {
     /// client. If several filters reach the limit, the report's first column is returned.
     fn narrowest_filter(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<(i64, &'static str)>, QueryError> {
         let mut narrowest_filter: Option<(i64, &str)> = None;
@@ -300,7 +300,7 @@ impl<'a> View<'a> {
     /// Reads the only row that `filter` allows, if it exists.
     pub fn find(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<Row>, QueryError> {
         let mut condition = String::new();
@@ -313,7 +313,7 @@ impl<'a> View<'a> {
     /// [`PAGE_LIMIT`].
     pub fn matching(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         column: &str,
         values: &[String],
     ) -> Result<Vec<Row>, QueryError> {
@@ -328,7 +328,7 @@ impl<'a> View<'a> {
     /// Calls `each` with every row of a report, oldest first.
     pub fn each(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         mut each: impl FnMut(&Row) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let mut page = Page::oldest(PAGE_LIMIT);
@@ -343,7 +343,7 @@ impl<'a> View<'a> {
     /// Reads rows, each with its number.
     pub(crate) fn select(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         condition: &str,
         values: Vec<Cell>,
     ) -> Result<Vec<(u64, Row)>, QueryError> {
@@ -365,7 +365,7 @@ impl<'a> View<'a> {
         Ok(rows)
     }
 
-    fn read(&self, report: &'static Report, stored: &rusqlite::Row<'_>) -> Result<Row, QueryError> {
+    fn read(&self, report: &'static Projection, stored: &rusqlite::Row<'_>) -> Result<Row, QueryError> {
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
         let mut index = FIRST_OWN_COLUMN;
@@ -388,7 +388,7 @@ impl<'a> View<'a> {
     /// parsed, and nothing is computed. For comparisons.
     pub fn stored_rows(
         &self,
-        report: &Report,
+        report: &Projection,
         after: u64,
         limit: u32,
     ) -> Result<Vec<(u64, Row)>, QueryError> {
@@ -421,7 +421,7 @@ impl<'a> View<'a> {
 /// a column's values, the rows with the last one that was returned come first, because SQLite finds both parts at once
 /// in an index.
 fn page_parts(
-    report: &'static Report,
+    report: &'static Projection,
     filter: &Filter,
     page: Page,
 ) -> Result<Vec<(String, Vec<Cell>)>, QueryError> {
@@ -456,7 +456,7 @@ fn page_parts(
 
 /// Adds the conditions of `filter` to a query, and returns their values.
 fn add_conditions(
-    report: &'static Report,
+    report: &'static Projection,
     filter: &Filter,
     sql: &mut String,
 ) -> Result<Vec<Cell>, QueryError> {
@@ -499,7 +499,7 @@ mod tests {
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.
-    fn plan(view: &View<'_>, report: &'static Report, filter: &Filter, index: &str) -> Vec<String> {
+    fn plan(view: &View<'_>, report: &'static Projection, filter: &Filter, index: &str) -> Vec<String> {
         let mut steps = Vec::new();
         for page in [Page::newest(100), Page::newest(100).after(7)] {
             for (part, part_values) in page_parts(report, filter, page).unwrap() {
@@ -533,7 +533,7 @@ mod tests {
     }
 
     /// Every order that a report offers, and none.
-    fn sorted(report: &'static Report, filter: &Filter) -> Vec<Filter> {
+    fn sorted(report: &'static Projection, filter: &Filter) -> Vec<Filter> {
         let sorts = report.columns.iter().filter(|column| column.sortable);
         let sorts = sorts.map(|column| filter.clone().sorted_by(column.name, Some(value(column))));
         std::iter::once(filter.clone()).chain(sorts).collect()

@@ -24,7 +24,7 @@ use strongroom_domain::{
 };
 use strongroom_projections::{
     ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, QueryError, RESERVES,
-    Report, Row, SIGNERS, TRANSFERS, WALLETS,
+    Projection, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use super::{Application, keys::drill_due_at};
@@ -33,10 +33,10 @@ use super::{Application, keys::drill_due_at};
 pub enum Detail {
     /// The rows of this report that name the row's key, such as the addresses of a wallet. The column has the
     /// same name in both reports.
-    Rows(&'static Report),
+    Rows(&'static Projection),
     /// The row of this report whose key the row names, such as a transfer's proposal. The column has the same
     /// name in both reports.
-    Row(&'static Report),
+    Row(&'static Projection),
     /// The log's entries in the streams that the function returns.
     Entries(fn(&Row) -> Vec<String>),
     /// An added field that is returned beside the row instead of in it.
@@ -54,12 +54,12 @@ pub struct Added {
 pub(super) const PARENT: &str = "parent";
 
 /// The column that identifies a single row.
-pub fn key_column(report: &Report) -> &'static str {
+pub fn key_column(report: &Projection) -> &'static str {
     report.key.first().copied().unwrap_or("position")
 }
 
 /// The added fields of each report.
-static ADDED: &[(&Report, &[Added])] = &[
+static ADDED: &[(&Projection, &[Added])] = &[
     (
         &TRANSFERS,
         &[
@@ -462,12 +462,12 @@ const UNUSABLE_KEY_COLUMNS: &[Column] = &[
     Column::text("reason", "the token doesn't answer", "What the signer said."),
 ];
 
-pub(super) fn added_to(report: &Report) -> &'static [Added] {
+pub(super) fn added_to(report: &Projection) -> &'static [Added] {
     ADDED.iter().find(|(extended, _)| extended.name == report.name).map_or(&[], |(_, added)| added)
 }
 
 /// All columns that callers see: the report's own, and the added fields.
-pub fn columns(report: &Report) -> impl Iterator<Item = &'static Column> + use<> {
+pub fn columns(report: &Projection) -> impl Iterator<Item = &'static Column> + use<> {
     report.columns.iter().chain(added_to(report).iter().map(|added| &added.column))
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
-    ENTRIES, Filter, Kind, PAGE_LIMIT, Page, QueryError, Report, Row, TRANSFERS, View,
+    ENTRIES, Filter, Kind, PAGE_LIMIT, Page, QueryError, Projection, Row, TRANSFERS, View,
 };
 use tokio::time::Instant;
 
@@ -62,7 +62,7 @@ impl Application {
     pub async fn rows(
         &self,
         caller: &Caller,
-        report: &'static Report,
+        report: &'static Projection,
         filter: Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), Failure> {
@@ -80,7 +80,7 @@ impl Application {
     pub async fn newest_row(
         &self,
         caller: &Caller,
-        report: &'static Report,
+        report: &'static Projection,
     ) -> Result<Row, Failure> {
         let (rows, _) = self.rows(caller, report, Filter::default(), Page::newest(1)).await?;
         let missing = || Failure::NotFound { what: report.row, id: "of this log".to_owned() };
@@ -91,7 +91,7 @@ impl Application {
     pub async fn row(
         &self,
         caller: &Caller,
-        report: &'static Report,
+        report: &'static Projection,
         id: impl std::fmt::Display,
     ) -> Result<Row, Failure> {
         let id = id.to_string();
@@ -109,7 +109,7 @@ impl Application {
     pub async fn item(
         &self,
         caller: &Caller,
-        report: &'static Report,
+        report: &'static Projection,
         details: &'static [Detail],
         id: String,
     ) -> Result<Value, Failure> {
@@ -130,12 +130,12 @@ impl Application {
     fn with_details(
         &self,
         view: &View<'_>,
-        report: &Report,
+        report: &Projection,
         details: &'static [Detail],
         row: Row,
     ) -> Result<Value, QueryError> {
         let mut parent = Value::Object(row.0.clone());
-        let mut matching = |detail_report: &'static Report, column: &str, values: &[String]| {
+        let mut matching = |detail_report: &'static Projection, column: &str, values: &[String]| {
             let mut rows = view.matching(detail_report, column, values)?;
             for detail_row in &mut rows {
                 detail_row.set(PARENT, parent.take());
@@ -171,7 +171,7 @@ impl Application {
     /// Adds the fields that aren't in the log to a row, and to the rows that its columns contain.
     pub(super) fn add_fields(
         &self,
-        report: &'static Report,
+        report: &'static Projection,
         row: &mut Row,
     ) -> Result<(), QueryError> {
         for column in report.columns {

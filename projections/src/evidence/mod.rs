@@ -56,7 +56,7 @@ pub fn parse_moment(text: &str) -> Result<Timestamp, String> {
 }
 
 /// The reports as they were at the end of a period.
-pub struct Evidence {
+pub struct AuditEvidence {
     db: Connection,
     period: Period,
 }
@@ -99,7 +99,7 @@ pub struct CheckedControl {
     pub exceptions_found: Vec<ControlResult>,
 }
 
-impl Evidence {
+impl AuditEvidence {
     /// Begins before the first entry of a log.
     pub fn new(period: Period) -> Result<Self, OpenError> {
         Ok(Self { db: schema::temporary()?, period })
@@ -133,7 +133,7 @@ impl Evidence {
 }
 
 impl View<'_> {
-    /// Runs the controls on everything since `from` that these reports contain. [`Evidence`] makes the same report from
+    /// Runs the controls on everything since `from` that these reports contain. [`AuditEvidence`] makes the same report from
     /// as many entries of the log.
     pub fn evidence(
         &self,

@@ -1,6 +1,6 @@
 //! Clients' accounts with their balances, and the holds that reserve a part of them for transfers.
 
-use crate::{CLIENTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Row, Rows};
+use crate::{CLIENTS, Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Row, Rows};
 use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
@@ -14,7 +14,7 @@ pub const SIDES: &[Column] = &[
     Column::amount("credits", "The sum of everything that was booked on the credit side."),
 ];
 
-pub static ACCOUNTS: Report = Report {
+pub static ACCOUNTS: Projection = Projection {
     name: "accounts",
     row: "account",
     description: "Clients' accounts. An account says what the institution owes a client in one \
@@ -53,7 +53,7 @@ pub static ACCOUNTS: Report = Report {
     fold,
 };
 
-pub static HOLDS: Report = Report {
+pub static HOLDS: Projection = Projection {
     name: "holds",
     row: "hold",
     description: "Money that is set aside for open transfers.",

@@ -1,11 +1,11 @@
 //! The trial balance: everything that was booked in each asset.
 
 use super::{accounts::SIDES, wallets::journal_entries};
-use crate::{Column, FoldError, LoggedEvent, Report, Row, Rows};
+use crate::{Column, FoldError, LoggedEvent, Projection, Row, Rows};
 use serde_json::json;
 use strongroom_domain::account::{JournalEntry, LedgerAccount};
 
-pub static BALANCES: Report = Report {
+pub static BALANCES: Projection = Projection {
     name: "balances",
     row: "balance",
     description: "Everything that was booked in each asset. All debits together equal all credits.",

@@ -1,13 +1,13 @@
 //! The charter as it was founded, the present edition, and the programs that signers may run now.
 
-use crate::{Column, FoldError, LoggedEvent, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Event,
     charter::{CharterEvent, PeopleChange},
 };
 
-pub static CHARTER: Report = Report {
+pub static CHARTER: Projection = Projection {
     name: "charter",
     row: "charter",
     description: "The charter with which the institution founded this log. It is the log's first \

@@ -1,13 +1,13 @@
 //! The answers of compliance about transfers, deposits and addresses. The log never contains their reasons.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
     clearance::{ScreeningSubject, ScreeningAuthor, ClearanceEvent, Party},
 };
 
-pub static CLEARANCES: Report = Report {
+pub static CLEARANCES: Projection = Projection {
     name: "clearances",
     row: "clearance",
     description: "Clearances: whether transfers and deposits may go on, as the compliance server or \

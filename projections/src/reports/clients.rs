@@ -1,6 +1,6 @@
 //! Clients of the institution.
 
-use crate::{Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
@@ -9,7 +9,7 @@ use strongroom_domain::{
     labels::LabelTarget,
 };
 
-pub static CLIENTS: Report = Report {
+pub static CLIENTS: Projection = Projection {
     name: "clients",
     row: "client",
     description: "Clients of the institution. The log has no names of people.",

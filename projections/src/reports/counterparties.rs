@@ -1,10 +1,10 @@
 //! Other institutions with which travel-rule messages are exchanged.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, counterparties::CounterpartyEvent};
 
-pub static COUNTERPARTIES: Report = Report {
+pub static COUNTERPARTIES: Projection = Projection {
     name: "counterparties",
     row: "counterparty",
     description: "Other institutions, as compliance officers admitted them. Each gets the names of clients who \

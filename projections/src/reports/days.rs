@@ -4,14 +4,14 @@
 //! account `Custody` of a wallet, a debit is what came in, and a credit what went out.
 
 use super::wallets::journal_entries;
-use crate::{Column, FoldError, LoggedEvent, Report, Row, Rows};
+use crate::{Column, FoldError, LoggedEvent, Projection, Row, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset,
     account::{JournalEntry, LedgerAccount, Purpose},
 };
 
-pub static DAILY_BALANCES: Report = Report {
+pub static DAILY_BALANCES: Projection = Projection {
     name: "daily_balances",
     row: "daily_balance",
     description: "What wallets held at the end of each day (UTC) according to the books, by asset. A day on which \

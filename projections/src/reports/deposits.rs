@@ -1,14 +1,14 @@
 //! Deposits, from the block in which they appear until they are the client's.
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
-use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
     deposit::{DepositEvent as E, SeenAgain},
 };
 
-pub static DEPOSITS: Report = Report {
+pub static DEPOSITS: Projection = Projection {
     name: "deposits",
     row: "deposit",
     description: "Deposits: payments that arrived at addresses of the institution's wallets.",

@@ -1,13 +1,13 @@
 //! Destinations: since when the policy lists each, and what was paid to it.
 
-use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows, TRANSFERS};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{
     Amount, Event, Stream, Timestamp, TransferId, policy::Policy, transfer::TransferEvent,
 };
 
-pub static DESTINATIONS: Report = Report {
+pub static DESTINATIONS: Projection = Projection {
     name: "destinations",
     row: "destination",
     description: "Destinations: addresses that a policy has listed, or that were paid.",

@@ -1,10 +1,10 @@
 //! Differences that reconciliation found.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, reconciliation::ReconciliationEvent};
 
-pub static DIFFERENCES: Report = Report {
+pub static DIFFERENCES: Projection = Projection {
     name: "differences",
     row: "difference",
     description: "Differences. The server regularly compares its log with the blockchains and with \

@@ -1,10 +1,10 @@
 //! The log's entries, event by event.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::Command;
 
-pub static ENTRIES: Report = Report {
+pub static ENTRIES: Projection = Projection {
     name: "entries",
     row: "entry",
     description: "Entries of the log. Everything that ever happened here is in one. An entry has a row for each \

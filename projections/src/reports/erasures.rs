@@ -1,13 +1,13 @@
 //! The steps by which the compliance server erases personal data.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{
     Event,
     subjects::{BackupKeyDestroyed, Erased, ErasureDeferred, JournalSealed, SubjectEvent},
 };
 
-pub static ERASURES: Report = Report {
+pub static ERASURES: Projection = Projection {
     name: "erasures",
     row: "erasure",
     description: "Personal data that the compliance server erased, or had to keep, and when its backups \

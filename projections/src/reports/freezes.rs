@@ -1,10 +1,10 @@
 //! Freezes, which stop transfers.
 
-use crate::{Column, Lookup, Report};
+use crate::{Column, Lookup, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, freeze::FreezeEvent};
 
-pub static FREEZES: Report = Report {
+pub static FREEZES: Projection = Projection {
     name: "freezes",
     row: "freeze",
     description: "Freezes. An officer can stop transfers at once by a freeze. Only a quorum can \

@@ -1,10 +1,10 @@
 //! Keys, the steps by which signers generate them, and the backups of their shares.
 
-use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{Event, Stream, key::KeyEvent as E};
 
-pub static KEYS: Report = Report {
+pub static KEYS: Projection = Projection {
     name: "keys",
     row: "key",
     description: "Keys. Signers hold a key, usually in shares, so that none of them can sign \
@@ -69,7 +69,7 @@ pub static KEYS: Report = Report {
     fold,
 };
 
-pub static KEY_STEPS: Report = Report {
+pub static KEY_STEPS: Projection = Projection {
     name: "key_steps",
     row: "key_step",
     description: "What signers did to generate keys or to renew their shares.",
@@ -89,7 +89,7 @@ pub static KEY_STEPS: Report = Report {
     fold: fold_step,
 };
 
-pub static KEY_BACKUPS: Report = Report {
+pub static KEY_BACKUPS: Projection = Projection {
     name: "key_backups",
     row: "key_backup",
     description: "Backups of key shares. A share is split into pieces, and officers keep one each.",
@@ -118,7 +118,7 @@ pub static KEY_BACKUPS: Report = Report {
 };
 
 /// Every backup ever recorded. [`KEY_BACKUPS`] has only the latest one of each signer.
-pub static KEY_BACKUP_HISTORY: Report = Report {
+pub static KEY_BACKUP_HISTORY: Projection = Projection {
     name: "key_backup_history",
     row: "recorded_key_backup",
     description: "Every backup of a key share, including superseded ones. Backup shards never \

@@ -1,11 +1,11 @@
 //! Sanctions lists that the compliance server has read, and when. A file with many changes takes several entries of the
 //! log, and has a row for each.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, lists::ListEvent};
 
-pub static LISTS: Report = Report {
+pub static LISTS: Projection = Projection {
     name: "lists",
     row: "list_read",
     description: "Sanctions lists, as the compliance server read them. Nobody can pay an address that \

@@ -52,14 +52,14 @@ pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
 pub use visits::VISITS;
 pub use wallets::{ADDRESSES, HOLDINGS, WALLETS};
 
-use crate::Report;
+use crate::Projection;
 
 /// Add 1 whenever a report is new, or its stored columns or its fold change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
 pub const FORMAT: i32 = 24;
 
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
-pub static REPORTS: &[&Report] = &[
+pub static REPORTS: &[&Projection] = &[
     &ENTRIES,
     &CHARTER,
     &POLICIES,

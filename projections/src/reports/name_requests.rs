@@ -1,10 +1,10 @@
 //! Requests of supervisors and auditors for a client's name. Names aren't in the log, so the answers aren't either.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, Stream, account::AccountEvent};
 
-pub static NAME_REQUESTS: Report = Report {
+pub static NAME_REQUESTS: Projection = Projection {
     name: "name_requests",
     row: "name_request",
     description: "Requests by a regulator or auditor for a client's name. The log has no names, so \

@@ -1,10 +1,10 @@
 //! Policies that are or were in force.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{Event, charter::CharterEvent, policy::Policy};
 
-pub static POLICIES: Report = Report {
+pub static POLICIES: Projection = Projection {
     name: "policies",
     row: "policy",
     description: "Policies that are or were in force. A policy says which transfers are allowed, \

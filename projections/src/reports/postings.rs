@@ -1,7 +1,7 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
 use crate::{
-    ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, QueryError, Report, Row,
+    ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, QueryError, Projection, Row,
     Rows, TRANSFERS, View,
     report::{joined, stored_number},
 };
@@ -12,7 +12,7 @@ use strongroom_domain::{
     account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Purpose},
 };
 
-pub static POSTINGS: Report = Report {
+pub static POSTINGS: Projection = Projection {
     name: "postings",
     row: "posting",
     description: "Changes of accounts' balances. Each balance is the account's previous one, plus `received`, minus \

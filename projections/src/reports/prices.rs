@@ -1,6 +1,6 @@
 //! Reference prices, with which policies compare amounts.
 
-use crate::{Column, FoldError, Report, Rows};
+use crate::{Column, FoldError, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, Event, Timestamp,
@@ -20,7 +20,7 @@ pub(super) const VALUE: Column = Column::amount(
 pub(super) const CURRENCY: Column =
     Column::text("currency", "usd", "The currency of `value`.").optional();
 
-pub static PRICES: Report = Report {
+pub static PRICES: Projection = Projection {
     name: "prices",
     row: "price",
     description: "Reference prices. Policies use them to compare a transfer's value with limits in \

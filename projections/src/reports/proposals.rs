@@ -2,7 +2,7 @@
 
 use super::prices::{CURRENCY, VALUE};
 use crate::{
-    ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Report, Rows, TRANSFERS, WALLETS,
+    ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS, WALLETS,
     report::joined,
 };
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use strongroom_domain::{
     proposal::{Approved, Booking, Declined, ProposalEvent as E, Subject},
 };
 
-pub static PROPOSALS: Report = Report {
+pub static PROPOSALS: Projection = Projection {
     name: "proposals",
     row: "proposal",
     description: "Proposals. A proposal asks several people to approve something, for example a \
@@ -109,7 +109,7 @@ const BOOKING: &[Column] = &[
 const _: () =
     assert!(Booking::MAX_LISTED == 10, "the description of `subject` contains this number");
 
-pub static ANSWERS: Report = Report {
+pub static ANSWERS: Projection = Projection {
     name: "answers",
     row: "proposal_answer",
     description: "Answers to proposals. Each is signed with the person's own key.",

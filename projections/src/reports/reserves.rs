@@ -1,10 +1,10 @@
 //! Proofs of reserves, and what people said about them.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, reserves::ReservesEvent};
 
-pub static RESERVES: Report = Report {
+pub static RESERVES: Projection = Projection {
     name: "reserves",
     row: "reserve_epoch",
     description: "Proofs of reserves. Each counts what all clients were owed at one entry of the \
@@ -73,7 +73,7 @@ pub static RESERVES: Report = Report {
     },
 };
 
-pub static RESERVE_REMARKS: Report = Report {
+pub static RESERVE_REMARKS: Projection = Projection {
     name: "reserve_remarks",
     row: "reserve_remark",
     description: "What came of sealed proofs of reserves. Only an auditor or regulator can confirm \

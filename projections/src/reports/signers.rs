@@ -1,6 +1,6 @@
 //! Signers, what they run, and whether the server could last reach them.
 
-use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
@@ -9,7 +9,7 @@ use strongroom_domain::{
     signer::{SignerBuild, SignerEvent as E},
 };
 
-pub static SIGNERS: Report = Report {
+pub static SIGNERS: Projection = Projection {
     name: "signers",
     row: "signer",
     description: "Signers: programs on separate machines that hold keys. They check the log \

@@ -3,7 +3,7 @@
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
 use crate::{
-    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS, report::joined,
+    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS, report::joined,
 };
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -17,7 +17,7 @@ use strongroom_domain::{
     },
 };
 
-pub static TRANSFERS: Report = Report {
+pub static TRANSFERS: Projection = Projection {
     name: "transfers",
     row: "transaction",
     description: "Transfers: payments out of custody, and moves between our wallets' addresses, in the \
@@ -157,7 +157,7 @@ const CALL_COLUMNS: &[Column] = &[
     ),
 ];
 
-pub static ATTEMPTS: Report = Report {
+pub static ATTEMPTS: Projection = Projection {
     name: "attempts",
     row: "attempt",
     description: "Attempts to pay. Each is a blockchain transaction. A later one replaces all \
@@ -198,7 +198,7 @@ pub static ATTEMPTS: Report = Report {
     fold: fold_attempt,
 };
 
-pub static REFUSALS: Report = Report {
+pub static REFUSALS: Projection = Projection {
     name: "refusals",
     row: "refusal",
     description: "Refusals of signers. Each signer checks by itself whether it may sign.",
@@ -218,7 +218,7 @@ pub static REFUSALS: Report = Report {
     fold: fold_refusal,
 };
 
-pub static PARTIAL_SIGNATURES: Report = Report {
+pub static PARTIAL_SIGNATURES: Projection = Projection {
     name: "partial_signatures",
     row: "partial_signature",
     description: "Signatures of single cosigners, for wallets that several people or machines sign \

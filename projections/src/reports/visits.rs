@@ -1,6 +1,6 @@
 //! Visits to signers without a network.
 
-use crate::{Column, Report};
+use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, TransferId,
@@ -8,7 +8,7 @@ use strongroom_domain::{
     signer::{SignerEvent, Visited},
 };
 
-pub static VISITS: Report = Report {
+pub static VISITS: Projection = Projection {
     name: "visits",
     row: "visit",
     description: "Visits to signers without a network. Custodians unlocked the signer, and brought \

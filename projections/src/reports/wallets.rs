@@ -2,7 +2,7 @@
 //! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
 
 use super::accounts::SIDES;
-use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Report, Rows};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,
@@ -11,7 +11,7 @@ use strongroom_domain::{
     wallet::WalletEvent,
 };
 
-pub static WALLETS: Report = Report {
+pub static WALLETS: Projection = Projection {
     name: "wallets",
     row: "wallet",
     description: "Wallets. A wallet is one key on one blockchain, with all of its addresses.",
@@ -53,7 +53,7 @@ pub static WALLETS: Report = Report {
     fold,
 };
 
-pub static HOLDINGS: Report = Report {
+pub static HOLDINGS: Projection = Projection {
     name: "holdings",
     row: "holding",
     description: "What wallets hold for clients according to the books.",
@@ -70,7 +70,7 @@ pub static HOLDINGS: Report = Report {
     },
 };
 
-pub static ADDRESSES: Report = Report {
+pub static ADDRESSES: Projection = Projection {
     name: "addresses",
     row: "address",
     description: "Addresses of wallets.",

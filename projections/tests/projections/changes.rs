@@ -2,7 +2,7 @@
 
 use crate::questions::request;
 use std::collections::BTreeMap;
-use strongroom_projections::{Change, Changes, REPORTS, Row};
+use strongroom_projections::{RowChange, Changes, REPORTS, Row};
 
 #[tokio::test]
 async fn the_last_change_of_each_row_is_what_the_report_says() {
@@ -11,7 +11,7 @@ async fn the_last_change_of_each_row_is_what_the_report_says() {
     let mut copy: BTreeMap<&str, BTreeMap<u64, Row>> = BTreeMap::new();
     for recorded in ledger.history {
         for change in changes.apply(recorded, ledger.actor.to_owned()).unwrap() {
-            let Change { report, row, content } = change;
+            let RowChange { report, row, content } = change;
             let rows = copy.entry(report).or_default();
             match content {
                 Some(content) => drop(rows.insert(row, content)),

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
-    Clause, Control, Evidence, EvidenceReport, Period, parse_moment, read_controls,
+    Clause, Control, AuditEvidence, EvidenceReport, Period, parse_moment, read_controls,
 };
 use uuid::Uuid;
 
@@ -32,9 +32,9 @@ fn controls() -> Vec<Control> {
     controls
 }
 
-fn evidence(ledger: &TestLedger, from: &str, to: &str) -> Evidence {
+fn evidence(ledger: &TestLedger, from: &str, to: &str) -> AuditEvidence {
     let period = Period { from: parse_moment(from).unwrap(), to: parse_moment(to).unwrap() };
-    let mut evidence = Evidence::new(period).unwrap();
+    let mut evidence = AuditEvidence::new(period).unwrap();
     for recorded in &ledger.history {
         evidence.push(recorded, ledger.actor).unwrap();
     }

@@ -21,7 +21,7 @@ use strongroom_domain_testkit::{
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
     Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS,
-    RESERVES, Report, Row, SIGNERS, TRANSFERS, WALLETS,
+    RESERVES, Projection, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
 
@@ -83,11 +83,11 @@ pub(crate) async fn read_model(ledger: &TestLedger) -> (Projections, tempfile::T
 const ALL: Page = Page::oldest(100);
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make it")]
-pub(crate) fn rows(projections: &Projections, report: &'static Report, filter: Filter) -> Vec<Row> {
+pub(crate) fn rows(projections: &Projections, report: &'static Projection, filter: Filter) -> Vec<Row> {
     projections.view(|view| view.page(report, &filter, ALL)).unwrap().0
 }
 
-pub(crate) fn row(projections: &Projections, report: &'static Report, key: impl Display) -> Row {
+pub(crate) fn row(projections: &Projections, report: &'static Projection, key: impl Display) -> Row {
     let row = projections.view(|view| view.find(report, &Filter::equals(report.key[0], key)));
     row.unwrap().unwrap()
 }
@@ -244,7 +244,7 @@ async fn a_sealed_proof_of_reserves_has_its_totals() {
 async fn a_list_can_be_of_some_clients_only() {
     let (_, projections, _directory) = request().await;
     let count_rows = |clients: &BTreeSet<ClientId>| {
-        [&ACCOUNTS, &TRANSFERS, &DEPOSITS, &WALLETS].map(|report: &'static Report| {
+        [&ACCOUNTS, &TRANSFERS, &DEPOSITS, &WALLETS].map(|report: &'static Projection| {
             let filter = Filter::default().of_clients(Some(clients.clone()));
             rows(&projections, report, filter).len()
         })

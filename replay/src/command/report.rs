@@ -10,7 +10,7 @@ use strongroom_domain::{
     charter::CharterInForce, statement,
 };
 use strongroom_projections::evidence::{
-    Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_replay::{Fault, Finding};
 
@@ -49,7 +49,7 @@ impl Report {
             return Err(Finding::unreadable(error));
         }
         let period = Period { from: self.from, to: self.to };
-        let mut evidence = Evidence::new(period).map_err(Finding::unreadable)?;
+        let mut evidence = AuditEvidence::new(period).map_err(Finding::unreadable)?;
         let verifier = self.log.walk_all(|checked| {
             evidence.push(checked.recorded, checked.actor()).map_err(Finding::unreadable)
         })?;

@@ -12,7 +12,7 @@ use sqlx::{
 use std::collections::BTreeMap;
 use strongroom_domain::Digest;
 use strongroom_eventlog::TreeHead;
-use strongroom_projections::{Change, FORMAT, Row};
+use strongroom_projections::{RowChange, FORMAT, Row};
 use strongroom_replay::Finding;
 use tokio::runtime::Runtime;
 
@@ -85,8 +85,8 @@ impl Batch {
     }
 
     /// Adds what the entry at `since` made of a row.
-    pub(crate) fn change(&mut self, change: Change, since: u64) {
-        let Change { report, row, content } = change;
+    pub(crate) fn change(&mut self, change: RowChange, since: u64) {
+        let RowChange { report, row, content } = change;
         let versions = self.rows.entry(report).or_default();
         let earlier = versions.newest.remove(&row);
         if let Some(earlier) = earlier.and_then(|index| versions.new.get_mut(index)) {

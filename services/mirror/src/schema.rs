@@ -4,7 +4,7 @@
 //! any earlier entry. The SQL function `log.asked()` returns the one that the reader chose, or the newest.
 
 use std::fmt::Write as _;
-use strongroom_projections::{Column, Kind, REPORTS, Report};
+use strongroom_projections::{Column, Kind, REPORTS, Projection};
 
 const SCHEMA: &str = include_str!("../../../docs/audit/regulator.sql");
 /// The line in [`SCHEMA`] that the tables of reports replace.
@@ -22,7 +22,7 @@ pub(crate) fn schema() -> String {
 }
 
 /// Creates a report's table with all versions of its rows, and its view.
-fn report_sql(report: &Report) -> String {
+fn report_sql(report: &Projection) -> String {
     let name = report.name;
     let stored = || report.columns.iter().filter(|column| column.is_stored());
     let mut table = String::new();

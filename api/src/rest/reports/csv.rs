@@ -7,7 +7,7 @@ use strongroom_domain::{
     policy::{CENTS, format_amount},
 };
 use strongroom_projections::{
-    ACCOUNTS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS, Report, Row,
+    ACCOUNTS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS, Projection, Row,
     TRANSFERS, WALLETS,
 };
 
@@ -18,7 +18,7 @@ use crate::application::columns;
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The columns that people need of the lists that have many. Other reports are written with all of theirs.
-static EXPORTED: &[(&Report, &str)] = &[
+static EXPORTED: &[(&Projection, &str)] = &[
     (
         &TRANSFERS,
         "requested_at client_label asset amount value currency state destination_label destination reference paid fee \
@@ -43,7 +43,7 @@ static EXPORTED: &[(&Report, &str)] = &[
     (&DESTINATIONS, "label network address listed added_at payment_count paid"),
 ];
 
-fn exported(report: &Report) -> Vec<&'static Column> {
+fn exported(report: &Projection) -> Vec<&'static Column> {
     match EXPORTED.iter().find(|(listed, _)| listed.name == report.name) {
         Some((_, names)) => names.split(' ').filter_map(|name| report.column(name)).collect(),
         None => std::iter::once(&POSITION).chain(columns(report)).collect(),
@@ -51,7 +51,7 @@ fn exported(report: &Report) -> Vec<&'static Column> {
 }
 
 /// The first line, with the columns' names.
-pub(super) fn header(report: &Report) -> String {
+pub(super) fn header(report: &Projection) -> String {
     let title = |column: &Column| {
         let zone = if matches!(column.kind, Kind::Time) { " (UTC)" } else { "" };
         format!("{}{zone}", column.name)
@@ -59,7 +59,7 @@ pub(super) fn header(report: &Report) -> String {
     exported(report).into_iter().map(title).collect::<Vec<_>>().join(",")
 }
 
-pub(super) fn write(report: &Report, rows: &[Row], tokens: &Tokens) -> String {
+pub(super) fn write(report: &Projection, rows: &[Row], tokens: &Tokens) -> String {
     let exported = exported(report);
     let mut lines = vec![format!("{BYTE_ORDER_MARK}{}", header(report))];
     for row in rows {
@@ -73,7 +73,7 @@ pub(super) fn write(report: &Report, rows: &[Row], tokens: &Tokens) -> String {
 }
 
 /// Writes a time as spreadsheets read it, or an amount in whole units. `None` for all other cells.
-fn for_people(report: &Report, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
+fn for_people(report: &Projection, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
     if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
         let words = sums.into_iter().map(|(asset, amount)| {
             format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))

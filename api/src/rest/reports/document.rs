@@ -5,7 +5,7 @@
 use std::iter::once;
 
 use serde_json::{Map, Value, json};
-use strongroom_projections::{Column, ENTRIES, Kind, Report};
+use strongroom_projections::{Column, ENTRIES, Kind, Projection};
 
 use super::csv;
 use crate::{
@@ -126,7 +126,7 @@ fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     if endpoint.details.is_empty() {
         return reference(&row);
     }
-    let describe = |mut schema: Value, report: &Report| {
+    let describe = |mut schema: Value, report: &Projection| {
         schema["description"] = report.description.into();
         schema
     };
@@ -178,7 +178,7 @@ fn parameter(column: &Column, description: &str) -> Value {
 }
 
 /// Describes a report's rows, and returns a reference to that.
-fn define_row(report: &Report, schemas: &mut Schemas) -> Value {
+fn define_row(report: &Projection, schemas: &mut Schemas) -> Value {
     let name = pascal_case(report.row);
     let fields: Vec<_> = once(&POSITION).chain(columns(report)).collect();
     define(&name, report.description, &fields, schemas)
@@ -196,7 +196,7 @@ fn define(name: &str, description: &str, fields: &[&Column], schemas: &mut Schem
     reference(name)
 }
 
-fn rows(report: &Report, schemas: &mut Schemas) -> Value {
+fn rows(report: &Projection, schemas: &mut Schemas) -> Value {
     json!({ "type": "array", "items": define_row(report, schemas) })
 }
 

@@ -20,7 +20,7 @@ use axum::{
     routing::get,
 };
 use serde_json::{Value, json};
-use strongroom_projections::{Filter, Report, Row, Sort};
+use strongroom_projections::{Filter, Projection, Row, Sort};
 
 use super::{
     Problem, Shared,
@@ -110,7 +110,7 @@ fn json_page(rows: &[Row], next: Option<&Next>) -> Response {
 
 fn csv_page(
     application: &Application,
-    report: &Report,
+    report: &Projection,
     rows: &[Row],
     next: Option<&Next>,
     uri: &Uri,

@@ -5,7 +5,7 @@ use super::Difference;
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
-use strongroom_projections::{QueryError, REPORTS, Report, Row, View};
+use strongroom_projections::{QueryError, REPORTS, Projection, Row, View};
 
 /// How many rows of each read model are in memory at a time.
 const PAGE_ROWS: u32 = 500;
@@ -13,7 +13,7 @@ const PAGE_ROWS: u32 = 500;
 /// The rows of a report with their numbers, in order. The same log always gives a row the same number.
 struct Rows<'a, 'b> {
     view: &'a View<'b>,
-    report: &'static Report,
+    report: &'static Projection,
     page: VecDeque<(u64, Row)>,
     /// The number of the last row that was read.
     last: u64,
@@ -63,7 +63,7 @@ pub(super) fn compare(
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers need them no longer")]
-fn difference(report: &Report, log: Option<Row>, live: Option<Row>) -> Option<Difference> {
+fn difference(report: &Projection, log: Option<Row>, live: Option<Row>) -> Option<Difference> {
     if log == live {
         return None;
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 use strongroom_cli::{ExtraUserConfigFile, Say};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
-    Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_service::clock;
@@ -88,7 +88,7 @@ impl ReportExport {
         let config = self.config.read()?;
         check_output_folder(&self.out)?;
         let period = Period { from: self.from, to: self.to };
-        let mut evidence = Evidence::new(period).map_err(not_written)?;
+        let mut evidence = AuditEvidence::new(period).map_err(not_written)?;
         let audited = walk(&config, |_, recorded, actor| {
             evidence.push(recorded, actor).map_err(not_written)
         })?;

@@ -59,7 +59,7 @@ pub struct Reminder {
 }
 
 #[derive(Default)]
-pub struct Memory {
+pub struct DeadlineScratch {
     opened_at: Option<Timestamp>,
     /// Reminders up to this time were sent.
     reminded: Option<Timestamp>,
@@ -85,7 +85,7 @@ impl Deadlines {
 impl Job for Deadlines {
     const NAME: &'static str = "deadlines";
     type Item = ProposalId;
-    type Memory = Memory;
+    type Memory = DeadlineScratch;
 
     fn items(&self) -> Vec<ProposalId> {
         self.bus.read(|state| state.opened_at.keys().copied().collect())
@@ -100,7 +100,7 @@ impl Job for Deadlines {
         }
     }
 
-    async fn step(&self, id: &ProposalId, memory: &mut Memory) -> Result<Next, StepError> {
+    async fn step(&self, id: &ProposalId, memory: &mut DeadlineScratch) -> Result<Next, StepError> {
         let now = self.bus.now();
         let is_open = |state: &State| {
             state.proposals.get(id).is_some_and(|proposal| proposal.answers().is_some())

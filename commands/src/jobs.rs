@@ -1,7 +1,7 @@
 //! Lets the worker run jobs on the command bus: wakes jobs after new entries of the log, and tells the
 //! worker how to handle errors of commands, signers and checkpoints.
 
-use crate::{Bus, CommandError, checkpoints::Uncovered, signers::SignerCallError};
+use crate::{Bus, CommandError, checkpoints::NotWitnessed, signers::SignerCallError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{RecordedEntry, State, Timestamp, UnreadableEntry};
@@ -131,8 +131,8 @@ impl From<SignerCallError> for StepError {
     }
 }
 
-impl From<Uncovered> for StepError {
-    fn from(error: Uncovered) -> Self {
+impl From<NotWitnessed> for StepError {
+    fn from(error: NotWitnessed) -> Self {
         Self::Unavailable(error.to_string())
     }
 }

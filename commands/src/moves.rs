@@ -54,7 +54,7 @@ pub struct Moves {
 
 /// What the job remembers between a wallet's steps.
 #[derive(Default)]
-pub struct Memory {
+pub struct InternalTransferScratch {
     /// When a refill was last asked for.
     refill: Option<Timestamp>,
     rejected: Rejected,
@@ -63,7 +63,7 @@ pub struct Memory {
 impl Job for Moves {
     const NAME: &'static str = "moves";
     type Item = WalletId;
-    type Memory = Memory;
+    type Memory = InternalTransferScratch;
 
     fn items(&self) -> Vec<WalletId> {
         let is_item = |state: &State, id: WalletId, wallet: &Wallet| {
@@ -86,7 +86,7 @@ impl Job for Moves {
         network.map_or_else(String::new, |network| network.to_string())
     }
 
-    async fn step(&self, wallet: &WalletId, memory: &mut Memory) -> Result<Next, StepError> {
+    async fn step(&self, wallet: &WalletId, memory: &mut InternalTransferScratch) -> Result<Next, StepError> {
         memory.rejected.forget(self.bus.now());
         let next = self.advance(*wallet, memory).await?;
         Ok(memory.rejected.explain(next, self.bus.now()))
@@ -95,7 +95,7 @@ impl Job for Moves {
 
 impl Moves {
     /// Does a wallet's next step, for which it may first have to ask for the network's fees.
-    async fn advance(&self, wallet: WalletId, memory: &mut Memory) -> Result<Next, StepError> {
+    async fn advance(&self, wallet: WalletId, memory: &mut InternalTransferScratch) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
         let mut quote = None;
         let command = loop {
@@ -138,7 +138,7 @@ impl Moves {
         &self,
         wallet: WalletId,
         transfer: TransferId,
-        memory: &Memory,
+        memory: &InternalTransferScratch,
         quote: Option<&TxParams>,
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
@@ -170,7 +170,7 @@ struct StepInput<'a> {
     /// The id of the next move, unless it brings gas.
     transfer: TransferId,
     now: Timestamp,
-    memory: &'a Memory,
+    memory: &'a InternalTransferScratch,
 }
 
 enum Step {

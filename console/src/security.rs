@@ -9,7 +9,7 @@ use strongroom_api::{
     failure::Failure,
     rest::Problem,
 };
-use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
+use strongroom_commands::{signers::SignerStats, transfer::Transfers, worker::Job as _};
 use strongroom_domain::{SignerId, Timestamp, labels::LabelTarget};
 use strongroom_projections::{FREEZES, Filter, REFUSALS, Projection, Row, SIGNERS};
 use uuid::Uuid;
@@ -42,7 +42,7 @@ struct Security<'a> {
     /// Empty while the reports are behind the log.
     signers: &'a [Row],
     in_use: Vec<&'a Row>,
-    figures: BTreeMap<SignerId, SignerFigures>,
+    figures: BTreeMap<SignerId, SignerStats>,
     /// The newest checkpoint.
     log: Option<views::Checkpoint>,
 }
@@ -163,7 +163,7 @@ fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<Str
 }
 
 /// The version and the free disk space. `None` if the signer isn't connected.
-fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerFigures>) -> Option<String> {
+fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerStats>) -> Option<String> {
     let figures = connected.get(&row.read("signer").ok()?)?;
     let version = &figures.version;
     Some(match figures.free_bytes.map(|bytes| bytes / 1_000_000) {

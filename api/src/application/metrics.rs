@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use strongroom_commands::signers::SignerFigures;
+use strongroom_commands::signers::SignerStats;
 use strongroom_domain::{Amount, SignerId, charter::Role, proposal::Proposal};
 use strongroom_rpc::Liquidity;
 
@@ -76,7 +76,7 @@ impl Application {
     }
 
     /// Returns what the connected signers say about their machines.
-    pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerFigures> {
+    pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerStats> {
         self.0.parts.signers.figures()
     }
 
@@ -164,7 +164,7 @@ impl Application {
         let behind = positions.iter().map(|(signer, at)| (name(signer), head.saturating_sub(*at)));
         text.by_label("strongroom_signer_entries_behind", "signer", behind);
         let figures = signers.figures();
-        let versions = figures.iter().map(|(signer, SignerFigures { version, .. })| {
+        let versions = figures.iter().map(|(signer, SignerStats { version, .. })| {
             (format!("{{{},{}}}", label("signer", name(signer)), label("version", version)), 1)
         });
         text.family("strongroom_signer_info", versions);

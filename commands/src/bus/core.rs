@@ -1,7 +1,7 @@
 //! The bus's state under its lock: the state computed from the log, and the idempotency keys of
 //! running requests. Once the log is loaded, nothing here waits for the disk.
 
-use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
+use super::{CommandError, EventSummary, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
 use strongroom_domain::{Actor, Command, Event, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp};
@@ -179,6 +179,6 @@ impl Core {
     }
 }
 
-fn describe_event((stream, event): &(Stream, Event)) -> Happened {
-    Happened { stream: stream.to_string(), event: event.kind().to_owned() }
+fn describe_event((stream, event): &(Stream, Event)) -> EventSummary {
+    EventSummary { stream: stream.to_string(), event: event.kind().to_owned() }
 }

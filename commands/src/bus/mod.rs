@@ -17,7 +17,7 @@ mod outcome;
 mod request;
 mod snapshot;
 
-pub use outcome::{Happened, Outcome};
+pub use outcome::{EventSummary, Outcome};
 pub use request::{CommandError, IdempotencyKey, Request};
 pub use snapshot::Snapshot;
 

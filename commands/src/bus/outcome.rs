@@ -12,7 +12,7 @@ pub struct Outcome {
     /// the ids that it chose.
     pub subject: serde_json::Value,
     /// Empty if the command changed nothing.
-    pub events: Vec<Happened>,
+    pub events: Vec<EventSummary>,
     pub refusal: Option<Refusal>,
     /// The entry's position. `None` if the command changed nothing.
     #[serde(skip)]
@@ -21,7 +21,7 @@ pub struct Outcome {
 
 /// An event of the command, without its details.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Happened {
+pub struct EventSummary {
     pub stream: String,
     /// The kind of event, such as `transfer.requested`.
     pub event: String,

@@ -24,7 +24,7 @@ const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// The tries of a key's current change.
 #[derive(Default)]
-pub struct Tries {
+pub struct ChangeRetries {
     /// The change's epoch, and when this process began to work on it.
     epoch_start: Option<(u32, Instant)>,
     count: u32,
@@ -37,7 +37,7 @@ impl Ceremonies {
         &self,
         key: KeyId,
         change: &ShareChange,
-        tries: &mut Tries,
+        tries: &mut ChangeRetries,
     ) -> Result<Next, StepError> {
         // The time to wait for holders begins anew with each epoch, and after a restart of the
         // server.

@@ -39,7 +39,7 @@ impl Job for Ceremonies {
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = KeyId;
     /// The tries of the current change of shares.
-    type Memory = change::Tries;
+    type Memory = change::ChangeRetries;
 
     fn items(&self) -> Vec<KeyId> {
         self.bus.read(|state| {
@@ -62,7 +62,7 @@ impl Job for Ceremonies {
         }
     }
 
-    async fn step(&self, key: &KeyId, tries: &mut change::Tries) -> Result<Next, StepError> {
+    async fn step(&self, key: &KeyId, tries: &mut change::ChangeRetries) -> Result<Next, StepError> {
         let Some(state) = self.bus.read(|state| state.keys.get(key).cloned()) else {
             return Ok(Next::Done);
         };

@@ -2,7 +2,7 @@
 //! times to answer, so a cosignature counts for every entry that it covers, even if others have cosigned more. Once a
 //! signer has refused an order because it wants more or newer cosignatures, only later ones count.
 
-use super::{CheckpointKeeper, CosignedCheckpoint, history::History};
+use super::{CheckpointStore, CosignedCheckpoint, history::History};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, PoisonError},
@@ -16,7 +16,7 @@ const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The checkpoints with enough cosignatures, newest and earlier ones. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Board(Arc<BoardParts>);
+pub struct CheckpointCache(Arc<BoardParts>);
 
 #[derive(Debug)]
 struct BoardParts {
@@ -26,8 +26,8 @@ struct BoardParts {
     saved: Mutex<Option<SystemTime>>,
 }
 
-/// Follows a [`Board`].
-pub type News = watch::Receiver<NewestCheckpoints>;
+/// Follows a [`CheckpointCache`].
+pub type CheckpointWatch = watch::Receiver<NewestCheckpoints>;
 
 /// The newest checkpoint that each witness cosigned. They can differ, because a slow witness may
 /// cosign an older checkpoint after others have cosigned a larger one.
@@ -60,7 +60,7 @@ impl LatestCosignature {
     }
 }
 
-impl Board {
+impl CheckpointCache {
     /// Begins with `kept`, the checkpoint that was saved before the server's start.
     pub fn new(kept: Option<Arc<CosignedCheckpoint>>) -> Self {
         let mut newest = NewestCheckpoints::default();
@@ -93,7 +93,7 @@ impl Board {
     pub(super) fn save(
         &self,
         earlier: &[Arc<CosignedCheckpoint>],
-        keeper: &dyn CheckpointKeeper,
+        keeper: &dyn CheckpointStore,
     ) -> Result<(), String> {
         let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
         keeper.keep_earlier(&texts)?;
@@ -111,7 +111,7 @@ impl Board {
         self.newest().map_or(0, |newest| newest.head.size)
     }
 
-    pub fn news(&self) -> News {
+    pub fn news(&self) -> CheckpointWatch {
         self.0.newest.subscribe()
     }
 
@@ -229,7 +229,7 @@ mod tests {
     /// This holds even if it comes late.
     #[test]
     fn the_newest_cosignature_of_each_witness_is_kept() {
-        let board = Board::new(None);
+        let board = CheckpointCache::new(None);
         board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
         board.post(&cosigned_checkpoint(9, &[("a", 20), ("b", 20)]));
         board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10), ("c", 21)]));
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn after_a_signers_refusal_only_later_cosignatures_count() {
-        let board = Board::new(None);
+        let board = CheckpointCache::new(None);
         let count = || board.news().borrow().cosigners(5, 0);
         board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
         assert_eq!(count(), 2);

@@ -8,7 +8,7 @@ use strongroom_store::{ReadError, tree_head};
 
 /// Why the server refuses to serve the log.
 #[derive(Debug, thiserror::Error)]
-pub enum KeptError {
+pub enum LogRollbackError {
     #[error(
         "the saved checkpoint doesn't belong to this log ({0}). It was altered, or is another \
          log's: restore it from the backup of the data directory"
@@ -53,25 +53,25 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
 /// because the log was resumed, or the charter names other witnesses or log keys since.
-pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, KeptError> {
-    let policy = Policy::current(bus).map_err(KeptError::Damaged)?;
+pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
+    let policy = Policy::current(bus).map_err(LogRollbackError::Damaged)?;
     let resumptions = policy.resumptions();
     match policy.resumptions_named_in(text) {
         Some(number) if number < resumptions => return Ok(None),
         Some(cosigned) if cosigned > resumptions => {
-            return Err(KeptError::BeforeResumption { resumptions, cosigned });
+            return Err(LogRollbackError::BeforeResumption { resumptions, cosigned });
         }
         Some(_) | None => {}
     }
-    let head = policy.signed(text).map_err(KeptError::Damaged)?;
+    let head = policy.signed(text).map_err(LogRollbackError::Damaged)?;
     let log = bus.log();
     let cosigned = head.size;
     let end = log.head().position.get();
     if end < cosigned {
-        return Err(KeptError::Older { end, cosigned });
+        return Err(LogRollbackError::Older { end, cosigned });
     }
     if tree_head(log.as_ref(), cosigned).await?.root != head.root {
-        return Err(KeptError::Other(cosigned));
+        return Err(LogRollbackError::Other(cosigned));
     }
     Ok(policy.count(text).ok())
 }

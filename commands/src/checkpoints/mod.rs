@@ -17,11 +17,11 @@ mod port;
 mod publish;
 mod round;
 
-pub use board::{Board, NewestCheckpoints, News};
+pub use board::{CheckpointCache, NewestCheckpoints, CheckpointWatch};
 pub use health::Health;
-pub use kept::{KeptError, recall, recall_earlier};
+pub use kept::{LogRollbackError, recall, recall_earlier};
 pub use policy::{CosignedCheckpoint, Policy};
-pub use port::{Answer, CheckpointKeeper, CheckpointSigner, Submission, Witness};
+pub use port::{CosignOutcome, CheckpointStore, CheckpointSigner, Submission, Witness};
 
 use self::{
     health::{SharedHealth, describe_missing},
@@ -43,7 +43,7 @@ use tokio::{
 };
 
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct CheckpointSettings {
     /// The maximum time between two checkpoints while there are new entries.
     pub every: Duration,
     /// A checkpoint is made earlier if this many entries have none.
@@ -52,7 +52,7 @@ pub struct Settings {
     pub cover_timeout: Duration,
 }
 
-impl Default for Settings {
+impl Default for CheckpointSettings {
     fn default() -> Self {
         Self { every: Duration::from_secs(1), entries: 256, cover_timeout: Duration::from_secs(5) }
     }
@@ -61,18 +61,18 @@ impl Default for Settings {
 pub struct CheckpointParts {
     pub bus: Bus,
     /// Contains the checkpoint that was saved before the server started.
-    pub board: Board,
+    pub board: CheckpointCache,
     /// All configured witnesses. Only those that the charter names are asked.
     pub witnesses: Vec<Arc<dyn Witness>>,
     pub signer: Arc<dyn CheckpointSigner>,
-    pub keeper: Arc<dyn CheckpointKeeper>,
-    pub settings: Settings,
+    pub keeper: Arc<dyn CheckpointStore>,
+    pub settings: CheckpointSettings,
 }
 
 /// Too few witnesses have cosigned an entry, or not recently enough. Try again later.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("entry {position} is not covered by a checkpoint with enough cosignatures yet: {reason}")]
-pub struct Uncovered {
+pub struct NotWitnessed {
     pub position: u64,
     pub reason: String,
 }
@@ -83,13 +83,13 @@ pub struct Checkpoints(Arc<Shared>);
 
 struct Shared {
     bus: Bus,
-    board: Board,
+    board: CheckpointCache,
     /// The newest checkpoint on disk.
     on_disk: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
     witnesses: Vec<TrackedWitness>,
     signer: Arc<dyn CheckpointSigner>,
-    keeper: Arc<dyn CheckpointKeeper>,
-    settings: Settings,
+    keeper: Arc<dyn CheckpointStore>,
+    settings: CheckpointSettings,
     /// The highest position that a caller waits for.
     wanted_position: AtomicU64,
     /// The number of callers that wait for cosignatures.
@@ -134,13 +134,13 @@ impl Checkpoints {
         &self,
         position: u64,
         common_witnesses: u16,
-    ) -> Result<(), Uncovered> {
+    ) -> Result<(), NotWitnessed> {
         let shared = &self.0;
         let requirements = shared.bus.read(|state| {
             let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
             Ok::<_, String>((charter.cosignatures(common_witnesses), charter.witnessing.max_age_s))
         });
-        let (needed, max_age_s) = requirements.map_err(|reason| Uncovered { position, reason })?;
+        let (needed, max_age_s) = requirements.map_err(|reason| NotWitnessed { position, reason })?;
         let now_s = shared.bus.now().micros() / 1_000_000;
         // Signers refuse older cosignatures than `max_age_s`. Half of that is left for the order.
         let since = now_s.saturating_sub(max_age_s / 2);
@@ -155,22 +155,22 @@ impl Checkpoints {
     }
 
     /// Waits until signers would use the key for an order that depends on the entry.
-    pub(crate) async fn cover_for(&self, key: KeyId, position: u64) -> Result<(), Uncovered> {
+    pub(crate) async fn cover_for(&self, key: KeyId, position: u64) -> Result<(), NotWitnessed> {
         self.wait_until_covered(position, self.0.bus.read(|state| state.overlap(key))).await
     }
 
     /// Like [`Self::cover_for`], for the log's last entry. Returns its position.
-    pub(crate) async fn cover_log_for(&self, key: KeyId) -> Result<u64, Uncovered> {
+    pub(crate) async fn cover_log_for(&self, key: KeyId) -> Result<u64, NotWitnessed> {
         let position = self.0.bus.log().head().position.get();
         self.cover_for(key, position).await.map(|()| position)
     }
 
     /// Waits until a checkpoint on disk covers this entry, so that outsiders can be told. The
     /// cosignatures may be old.
-    pub async fn publish(&self, position: u64) -> Result<Arc<CosignedCheckpoint>, Uncovered> {
+    pub async fn publish(&self, position: u64) -> Result<Arc<CosignedCheckpoint>, NotWitnessed> {
         let shared = &self.0;
         let Some(origin) = shared.origin() else {
-            return Err(Uncovered { position, reason: "the log is not founded yet".to_owned() });
+            return Err(NotWitnessed { position, reason: "the log is not founded yet".to_owned() });
         };
         let covers = |kept: &Option<Arc<CosignedCheckpoint>>| {
             kept.as_ref().is_some_and(|kept| kept.origin == origin && kept.head.size >= position)
@@ -231,10 +231,10 @@ impl Shared {
         position: u64,
         mut news: watch::Receiver<T>,
         is_enough: impl Fn(&T) -> bool,
-    ) -> Result<bool, Uncovered> {
+    ) -> Result<bool, NotWitnessed> {
         let end = self.bus.log().head().position.get();
         if position > end {
-            return Err(Uncovered { position, reason: format!("the log ends at {end}") });
+            return Err(NotWitnessed { position, reason: format!("the log ends at {end}") });
         }
         self.wanted_position.fetch_max(position, Ordering::Relaxed);
         if !is_enough(&news.borrow()) {
@@ -250,8 +250,8 @@ impl Shared {
         let _ = self.requests.send(item);
     }
 
-    fn uncovered(&self, position: u64, reason: String) -> Uncovered {
-        Uncovered { position, reason: self.health.now().trouble.unwrap_or(reason) }
+    fn uncovered(&self, position: u64, reason: String) -> NotWitnessed {
+        NotWitnessed { position, reason: self.health.now().trouble.unwrap_or(reason) }
     }
 }
 

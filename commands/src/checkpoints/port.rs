@@ -13,7 +13,7 @@ pub trait CheckpointSigner: Send + Sync {
 
 /// Saves the newest checkpoint, by which a restart recognises a restored older copy of the log.
 /// Blocks until it is durable.
-pub trait CheckpointKeeper: Send + Sync {
+pub trait CheckpointStore: Send + Sync {
     /// Replaces the saved checkpoint. After a crash either the old or the new one is there.
     fn keep(&self, checkpoint: &str) -> Result<(), String>;
 
@@ -36,7 +36,7 @@ pub struct Submission {
 
 /// A witness's answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum CosignOutcome {
     /// Signature lines of a note, each ended by a line feed. Not verified yet.
     Cosigned(String),
     /// The witness cosigned another size last.
@@ -54,5 +54,5 @@ pub enum Answer {
 pub trait Witness: Send + Sync {
     fn name(&self) -> &str;
 
-    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer>;
+    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome>;
 }

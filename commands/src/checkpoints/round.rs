@@ -5,7 +5,7 @@
 //! remembers which size that was.
 
 use super::{
-    Answer, Shared, Submission, Witness,
+    CosignOutcome, Shared, Submission, Witness,
     health::describe_missing,
     policy::{CosignatureCollector, Policy},
     publish::Item,
@@ -151,19 +151,19 @@ impl Draft {
             let submission =
                 Submission { old, proof, size: self.size, checkpoint: self.note.clone() };
             match witness.cosign(&submission).await {
-                Answer::Cosigned(lines) => {
+                CosignOutcome::Cosigned(lines) => {
                     *last_size = self.size;
                     return Ok(lines);
                 }
-                Answer::Conflict { size } => {
+                CosignOutcome::Conflict { size } => {
                     *last_size = size;
                     if !can_retry || size == old {
                         return Err(format!("it says that it last cosigned size {size}").into());
                     }
                     can_retry = false;
                 }
-                Answer::Unavailable(reason) | Answer::Refused(reason) => return Err(reason.into()),
-                Answer::Fork(reason) => return Err(Silence { reason, is_fork: true }),
+                CosignOutcome::Unavailable(reason) | CosignOutcome::Refused(reason) => return Err(reason.into()),
+                CosignOutcome::Fork(reason) => return Err(Silence { reason, is_fork: true }),
             }
         }
     }

@@ -36,7 +36,7 @@ pub use cursor::{Cursor, CursorStore};
 use self::{
     recent::{RecentDeposits, confirmed_payments, is_settled, seen_on_chain, settled_after},
     skipped::{MAX_SKIPPED, Skipped},
-    trail::Trail,
+    trail::BlockHistory,
 };
 use crate::{
     Bus, ChainNodes, CommandError, Request,
@@ -87,7 +87,7 @@ pub struct Blocks {
 pub struct ChainMemory {
     index: AddressIndex,
     /// The last blocks that were read.
-    trail: Trail,
+    trail: BlockHistory,
     skipped: Skipped,
     /// How often the next block couldn't be read.
     failures: u32,
@@ -256,8 +256,8 @@ impl Reader<'_> {
         if !heights.is_empty() {
             tracing::warn!(network = %self.network, ?heights, "dropping skipped blocks below birth_height");
         }
-        let trail = cursor.and_then(|cursor| Trail::resume(birth, &cursor.blocks));
-        let trail = trail.unwrap_or_else(|| Trail::from_birth(birth));
+        let trail = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
+        let trail = trail.unwrap_or_else(|| BlockHistory::from_birth(birth));
         Ok(ChainMemory {
             index: AddressIndex::new(self.network),
             // The chain may have changed while the server was down.
@@ -274,7 +274,7 @@ impl Reader<'_> {
         self.blocks.birth_heights.get(&self.network).copied().unwrap_or_default()
     }
 
-    fn recent_deposits(&self, trail: &Trail) -> RecentDeposits {
+    fn recent_deposits(&self, trail: &BlockHistory) -> RecentDeposits {
         let last = trail.last().map_or(0, |last| last.height);
         self.bus().read(|state| RecentDeposits::of(state, self.network, last))
     }
@@ -403,7 +403,7 @@ impl Reader<'_> {
     /// replaced none.
     async fn step_back_to_the_chain(
         &self,
-        trail: &mut Trail,
+        trail: &mut BlockHistory,
         tip: &BlockRef,
     ) -> Result<(), StepError> {
         while let Some(BlockRef { height, hash }) = trail.last_up_to(tip.height).cloned() {

@@ -3,7 +3,7 @@
 
 use super::{
     Skipped,
-    trail::{MAX_BLOCKS, Trail},
+    trail::{MAX_BLOCKS, BlockHistory},
 };
 use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
 
@@ -18,7 +18,7 @@ fn block(height: u64, number: u8) -> BlockRef {
 /// Each step goes to the block before.
 #[test]
 fn a_trail_steps_back_as_far_as_the_birth_height() {
-    let mut trail = Trail::from_birth(5);
+    let mut trail = BlockHistory::from_birth(5);
     assert_eq!(trail.next(), 5);
     trail.push(block(300, 1));
     trail.push(block(301, 2));
@@ -34,7 +34,7 @@ fn a_trail_steps_back_as_far_as_the_birth_height() {
 
 #[test]
 fn blocks_above_the_tip_are_not_compared_with_the_chain() {
-    let mut trail = Trail::from_birth(0);
+    let mut trail = BlockHistory::from_birth(0);
     trail.push(block(300, 1));
     trail.push(block(301, 2));
     trail.push(block(302, 3));
@@ -48,7 +48,7 @@ fn blocks_above_the_tip_are_not_compared_with_the_chain() {
 
 #[test]
 fn a_trail_keeps_a_limited_number_of_blocks() {
-    let mut trail = Trail::from_birth(0);
+    let mut trail = BlockHistory::from_birth(0);
     for height in 0..500 {
         trail.push(block(height, 0));
     }
@@ -57,24 +57,24 @@ fn a_trail_keeps_a_limited_number_of_blocks() {
 
 #[test]
 fn a_saved_trail_is_restored_unless_it_is_out_of_order() {
-    let mut trail = Trail::from_birth(0);
+    let mut trail = BlockHistory::from_birth(0);
     trail.push(block(3, 1));
     trail.push(block(4, 2));
     let written = trail.blocks();
-    assert_eq!(Trail::resume(0, &written).unwrap().blocks(), written);
-    assert_eq!(Trail::resume(9, &written).unwrap().next(), 9, "never below the birth height");
+    assert_eq!(BlockHistory::resume(0, &written).unwrap().blocks(), written);
+    assert_eq!(BlockHistory::resume(9, &written).unwrap().next(), 9, "never below the birth height");
     let mut twisted = written.clone();
     twisted.reverse();
-    assert!(Trail::resume(0, &twisted).is_none());
+    assert!(BlockHistory::resume(0, &twisted).is_none());
     let mut unreadable = written;
     unreadable[1].hash = "no hash".into();
-    let trail = Trail::resume(0, &unreadable).unwrap();
+    let trail = BlockHistory::resume(0, &unreadable).unwrap();
     assert!(!trail.continues(5, Some(&hash(2))), "no block continues it");
 }
 
 #[test]
 fn a_block_continues_only_its_parent() {
-    let mut trail = Trail::from_birth(7);
+    let mut trail = BlockHistory::from_birth(7);
     assert!(trail.continues(7, Some(&hash(9))), "nothing is known of the block below");
     trail.push(block(7, 1));
     assert!(trail.continues(8, Some(&hash(1))));
@@ -94,7 +94,7 @@ fn new_unreadable_blocks_do_not_postpone_reconciliation() {
 
 #[test]
 fn a_cursor_has_few_blocks_but_reaches_as_deep_as_the_trail() {
-    let mut trail = Trail::from_birth(0);
+    let mut trail = BlockHistory::from_birth(0);
     for height in 1..=100 {
         trail.push(block(height, 1));
     }
@@ -105,7 +105,7 @@ fn a_cursor_has_few_blocks_but_reaches_as_deep_as_the_trail() {
 #[test]
 fn a_rescan_begins_at_its_height_or_after_a_known_block() {
     let next_after_rewind = |height: u64, parent| {
-        let mut trail = Trail::resume(7, &[block(50, 1), block(60, 2)]).unwrap();
+        let mut trail = BlockHistory::resume(7, &[block(50, 1), block(60, 2)]).unwrap();
         trail.rewind(height, parent);
         trail.next()
     };

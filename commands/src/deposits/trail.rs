@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use strongroom_domain::{BlockHash, deposit::BlockRef};
 
 /// The last blocks that were read, lowest first. All lower blocks were read too, or needn't be.
-pub(super) struct Trail {
+pub(super) struct BlockHistory {
     blocks: VecDeque<BlockRef>,
     /// No block below is ever read.
     birth_height: u64,
 }
 
-impl Trail {
+impl BlockHistory {
     pub(super) const fn from_birth(birth_height: u64) -> Self {
         Self { blocks: VecDeque::new(), birth_height }
     }

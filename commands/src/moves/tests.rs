@@ -106,11 +106,11 @@ fn next(state: &State, fee: u128) -> Step {
 /// Like [`next`], after a refill was asked for at `refill`.
 fn next_after(state: &State, fee: u128, refill: Option<Timestamp>) -> Step {
     let fee = |_: Asset, _: &ActiveKey, _: usize| Some(Amount::new(fee));
-    let memory = Memory { refill, ..Memory::default() };
+    let memory = InternalTransferScratch { refill, ..InternalTransferScratch::default() };
     step_with(state, Some(&fee), &memory)
 }
 
-fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &Memory) -> Step {
+fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &InternalTransferScratch) -> Step {
     let holding = holding(state, OLD).unwrap();
     let now = Timestamp::default();
     let transfer = SWEEP;
@@ -131,7 +131,7 @@ fn alarm(step: Step) -> String {
 #[test]
 fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
     let state = rotated(20_000);
-    let first = step_with(&state, None, &Memory::default());
+    let first = step_with(&state, None, &InternalTransferScratch::default());
     assert!(matches!(first, Step::AskPrice(network) if network == NETWORK));
     let Step::Execute(command) = next(&state, 960) else { panic!("it executes nothing") };
     assert_eq!(*command, Command::RetireKey { wallet: OLD });

@@ -170,7 +170,7 @@ impl fmt::Display for Item {
 }
 
 #[derive(Default)]
-pub struct Memory {
+pub struct ReconciliationScratch {
     /// The differences that the last comparison found, by what they are about.
     gaps: BTreeMap<String, Gap>,
     scan: Option<WalletScan>,
@@ -200,7 +200,7 @@ impl Job for Reconciliation {
     /// The read model is counted up to 20 times, and each time can take a minute.
     const STEP_TIMEOUT: Duration = Duration::from_hours(1);
     type Item = Item;
-    type Memory = Memory;
+    type Memory = ReconciliationScratch;
 
     fn items(&self) -> Vec<Item> {
         self.last.times().into_keys().chain(self.open_differences()).collect()
@@ -218,7 +218,7 @@ impl Job for Reconciliation {
         item.to_string()
     }
 
-    async fn step(&self, item: &Item, memory: &mut Memory) -> Result<Next, StepError> {
+    async fn step(&self, item: &Item, memory: &mut ReconciliationScratch) -> Result<Next, StepError> {
         if memory.scan.is_none() {
             memory.late = self.late_blocks(item).await.as_deref().copied();
         }

@@ -105,7 +105,7 @@ impl SignerCopies {
 
     async fn status(&self, peer: &Peer) -> Result<SignerResponse, String> {
         let link = self.connect(peer).await?;
-        link.ask(&SignerRequest::Status).await.map_err(|error| error.to_string())
+        link.request(&SignerRequest::Status).await.map_err(|error| error.to_string())
     }
 
     async fn connect(&self, peer: &Peer) -> Result<Link, String> {
@@ -127,7 +127,7 @@ impl SignerCopies {
         let mut chain = HashChain::resume(last);
         while chain.head().position < claimed.position {
             let after = chain.head().position.get();
-            let entries = match link.ask(&SignerRequest::Read { after }).await {
+            let entries = match link.request(&SignerRequest::Read { after }).await {
                 Ok(SignerResponse::Entries { entries }) if !entries.is_empty() => entries,
                 Ok(_) => return Err(format!("it doesn't send the entries after {after}")),
                 Err(error) => return Err(error.to_string()),

@@ -19,7 +19,7 @@ const MAX_RECENT_ORDERS: usize = 10_000;
 
 /// A signer's own report on its machine. Nothing proves it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SignerFigures {
+pub struct SignerStats {
     /// Only letters, digits, `.`, `-` and `+`.
     pub version: String,
     /// The newest edition of the log that it knows.
@@ -27,7 +27,7 @@ pub struct SignerFigures {
     pub free_bytes: Option<u64>,
 }
 
-impl SignerFigures {
+impl SignerStats {
     /// Drops other characters from the version, with which a malicious signer could add lines to the metrics.
     pub(super) fn new(version: &str, edition: u32, free_bytes: Option<u64>) -> Self {
         let is_harmless = |sign: &char| sign.is_ascii_alphanumeric() || ".-+".contains(*sign);
@@ -53,7 +53,7 @@ impl Signers {
     }
 
     /// Returns the figures of the signers that are connected.
-    pub fn figures(&self) -> BTreeMap<SignerId, SignerFigures> {
+    pub fn figures(&self) -> BTreeMap<SignerId, SignerStats> {
         let figures = self.0.peers.iter().filter_map(|(signer, peer)| {
             let connection = peer.connection.borrow().clone();
             let SignerConnection::Connected { link, .. } = connection else { return None };
@@ -117,8 +117,8 @@ mod tests {
 
     #[test]
     fn a_signer_cannot_add_metrics_with_its_version() {
-        let figures = SignerFigures::new("1.0-rc+2\"} 1\nup 0", 1, None);
+        let figures = SignerStats::new("1.0-rc+2\"} 1\nup 0", 1, None);
         assert_eq!(figures.version, "1.0-rc+21up0");
-        assert_eq!(SignerFigures::new(&"9".repeat(999), 1, None).version.len(), MAX_VERSION_CHARS);
+        assert_eq!(SignerStats::new(&"9".repeat(999), 1, None).version.len(), MAX_VERSION_CHARS);
     }
 }

@@ -1,7 +1,7 @@
 //! One connection to a signer. Many requests can be open at the same time. If an answer is lost,
 //! the caller decides whether to repeat the request.
 
-use super::SignerFigures;
+use super::SignerStats;
 use std::{
     collections::HashMap,
     sync::{
@@ -51,7 +51,7 @@ pub(super) struct Link {
     shared: Arc<Shared>,
     tasks: [AbortHandle; 2],
     /// The figures in the signer's last status.
-    figures: Mutex<Option<SignerFigures>>,
+    figures: Mutex<Option<SignerStats>>,
 }
 
 struct Shared {
@@ -85,7 +85,7 @@ impl Link {
     }
 
     /// Sends an order and waits for the answer.
-    pub(super) async fn ask(&self, order: &SignerRequest) -> Result<SignerResponse, LinkError> {
+    pub(super) async fn request(&self, order: &SignerRequest) -> Result<SignerResponse, LinkError> {
         let unsendable = |error: String| LinkError::Unsendable(error);
         let body = serde_json::to_vec(order).map_err(|error| unsendable(error.to_string()))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
@@ -106,13 +106,13 @@ impl Link {
         let reply = serde_json::from_slice(&body);
         let reply: SignerResponse = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
         if let SignerResponse::Status { version, edition, free_bytes, .. } = &reply {
-            let figures = SignerFigures::new(version, *edition, *free_bytes);
+            let figures = SignerStats::new(version, *edition, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
         }
         Ok(reply)
     }
 
-    pub(super) fn figures(&self) -> Option<SignerFigures> {
+    pub(super) fn figures(&self) -> Option<SignerStats> {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -16,9 +16,9 @@ mod witness;
 
 pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::SignerCallError;
-pub use figures::{SignerFigures, TimedOrder};
+pub use figures::{SignerStats, TimedOrder};
 pub use health::SignerHealth;
-pub use turns::Turns;
+pub use turns::SignerSelection;
 
 use self::{
     link::LinkError,
@@ -27,7 +27,7 @@ use self::{
 };
 use crate::{
     Bus, LogClock,
-    checkpoints::{Board, Witness},
+    checkpoints::{CheckpointCache, Witness},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -55,7 +55,7 @@ struct Inner {
     bus: Bus,
     clock: LogClock,
     peers: BTreeMap<SignerId, Arc<Peer>>,
-    board: Board,
+    board: CheckpointCache,
     /// Changes whenever orders may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
     changed: Arc<watch::Sender<u64>>,
     /// The signers that can't use a key, and why. After a restart all count as working until an order fails.
@@ -66,7 +66,7 @@ struct Inner {
     /// The last orders to sign for transfers, the oldest first.
     recent_orders: Mutex<VecDeque<TimedOrder>>,
     /// Decides for each key which holders sign next.
-    turns: Mutex<BTreeMap<KeyId, Turns>>,
+    turns: Mutex<BTreeMap<KeyId, SignerSelection>>,
     _tasks: JoinSet<()>,
 }
 
@@ -77,7 +77,7 @@ impl Signers {
         bus: &Bus,
         tls_key: &TlsKey,
         endpoints: Vec<SignerEndpoint>,
-        board: &Board,
+        board: &CheckpointCache,
         head_signer: &Arc<dyn HeadSigner>,
     ) -> Self {
         let changed = Arc::new(watch::Sender::new(0));
@@ -161,7 +161,7 @@ impl Signers {
         let needed = Needed { read: at_least, seen_checkpoint: self.0.board.last() };
         let link = peer.ready(needed).await?;
         let began = self.0.clock.now();
-        let reply = link.ask(order).await;
+        let reply = link.request(order).await;
         self.remember_order(signer, order, began);
         let reply = reply.map_err(|error| match error {
             LinkError::Closed(reason) => SignerCallError::Lost { signer, reason },

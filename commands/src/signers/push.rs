@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     Bus,
-    checkpoints::{Board, CosignedCheckpoint, News},
+    checkpoints::{CheckpointCache, CosignedCheckpoint, CheckpointWatch},
     jobs::gathering_time,
 };
 use backon::{BackoffBuilder as _, ExponentialBuilder};
@@ -65,7 +65,7 @@ enum SessionEnd {
 pub(super) async fn keep(
     peer: Arc<Peer>,
     bus: Bus,
-    board: Board,
+    board: CheckpointCache,
     head_signer: Arc<dyn HeadSigner>,
 ) {
     let mut pauses = BACKOFF.build();
@@ -114,7 +114,7 @@ async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
 async fn session(
     peer: &Peer,
     bus: &Bus,
-    board: &Board,
+    board: &CheckpointCache,
     head_signer: &dyn HeadSigner,
     reached: &mut bool,
 ) -> Result<Infallible, SessionEnd> {
@@ -137,7 +137,7 @@ struct Conversation<'a> {
     peer: &'a Peer,
     bus: &'a Bus,
     link: &'a Arc<Link>,
-    news: News,
+    news: CheckpointWatch,
     /// Checkpoints that the signer hasn't seen yet, the smallest first.
     unsent: VecDeque<Arc<CosignedCheckpoint>>,
     /// The number of the last one in `unsent`. 0 for checkpoints from before the session.
@@ -153,7 +153,7 @@ struct Conversation<'a> {
 impl Conversation<'_> {
     async fn run(
         mut self,
-        board: &Board,
+        board: &CheckpointCache,
         head_signer: &dyn HeadSigner,
         reached: &mut bool,
     ) -> Result<Infallible, SessionEnd> {
@@ -276,7 +276,7 @@ impl Conversation<'_> {
     /// the signer reads and cosigns, but uses no key.
     async fn send_checkpoint(&self, checkpoint: &CosignedCheckpoint) -> Result<bool, SessionEnd> {
         let order = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
-        match self.link.ask(&order).await {
+        match self.link.request(&order).await {
             Ok(SignerResponse::Covered { .. }) => Ok(true),
             Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.rule) => {
                 Err(SessionEnd::OtherLog(refusal.to_string()))
@@ -302,7 +302,7 @@ struct SignerStatus {
 
 /// Asks for the signer's status. Also remembers its program, and what time its clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
-    match link.ask(&SignerRequest::Status).await {
+    match link.request(&SignerRequest::Status).await {
         Ok(SignerResponse::Status { signer, genesis, head, now, report, .. }) if signer == peer.signer => {
             bus.clock().hear(signer, now);
             peer.heard_program().program = report.as_ref().map(|report| report.running.program);
@@ -377,7 +377,7 @@ async fn push(
     let expected = Head { position: last.entry.position, leaf: last.leaf() };
     let entries = part.iter().map(entry).collect::<Result<_, _>>()?;
     let signed_head = Some(sign_head(bus, head_signer, expected).map_err(SessionEnd::Lost)?);
-    match link.ask(&SignerRequest::Extend { entries, signed_head }).await {
+    match link.request(&SignerRequest::Extend { entries, signed_head }).await {
         Ok(SignerResponse::Status { signer, head, .. }) if signer == peer.signer && head == expected => {
             Ok(head)
         }

@@ -27,12 +27,12 @@ pub(crate) struct SigningSession<'a> {
 }
 
 /// What a signer answered instead of doing its part.
-pub(crate) type Answer = Result<SignerResponse, SignerCallError>;
+pub(crate) type SessionFailure = Result<SignerResponse, SignerCallError>;
 
 /// Why there are no signatures.
 pub(crate) enum SessionError {
     /// These signers didn't do their part, so no signature exists.
-    Interrupted(BTreeMap<SignerId, Answer>),
+    Interrupted(BTreeMap<SignerId, SessionFailure>),
     /// All signers sent their partial signatures, but these make no signature. Nothing shows who is at fault.
     Invalid(String),
     /// The same, but the reason is known: `culprit` is proven at fault, or the key's public data is wrong if there is
@@ -43,7 +43,7 @@ pub(crate) enum SessionError {
 }
 
 /// Returns why a signer didn't do its part.
-pub(crate) fn describe_failure(signer: SignerId, answer: Answer) -> String {
+pub(crate) fn describe_failure(signer: SignerId, answer: SessionFailure) -> String {
     let reason = match answer {
         Err(error) => return error.to_string(),
         Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),

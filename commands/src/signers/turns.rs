@@ -10,14 +10,14 @@ use strongroom_domain::{KeyId, SignerId};
 
 /// The recent failures of a key's signers. They are only in memory, so after a restart the order starts anew.
 #[derive(Clone, Default, Debug)]
-pub struct Turns {
+pub struct SignerSelection {
     /// The signers that failed since they signed last, the latest at the end.
     failed: Vec<SignerId>,
     /// The sets of signers that failed together since the key signed last.
     failed_sets: BTreeSet<BTreeSet<SignerId>>,
 }
 
-impl Turns {
+impl SignerSelection {
     /// These signers gave no signature, and `suspects` of them may be the reason.
     pub fn failed(&mut self, signers: &[SignerId], suspects: &BTreeSet<SignerId>) {
         self.failed.retain(|id| !suspects.contains(id));
@@ -83,7 +83,7 @@ impl Signers {
         self.turns().entry(key).or_default().signed(signers);
     }
 
-    fn turns(&self) -> MutexGuard<'_, BTreeMap<KeyId, Turns>> {
+    fn turns(&self) -> MutexGuard<'_, BTreeMap<KeyId, SignerSelection>> {
         self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn the_signer_that_failed_last_is_chosen_last_until_it_signs() {
         let holders = signers(3);
-        let mut turns = Turns::default();
+        let mut turns = SignerSelection::default();
         assert_eq!(turns.choose(&holders, 2).unwrap(), holders[..2]);
         turns.failed(&holders[..2], &[holders[0]].into());
         assert_eq!(turns.choose(&holders, 2).unwrap(), holders[1..]);
@@ -120,7 +120,7 @@ mod tests {
         for (count, threshold) in [(3, 2), (5, 3), (7, 4)] {
             let holders = signers(count);
             for cheats in subsets(&holders, threshold - 1) {
-                let mut turns = Turns::default();
+                let mut turns = SignerSelection::default();
                 let mut sessions = 0;
                 loop {
                     let chosen = turns.choose(&holders, threshold).unwrap();

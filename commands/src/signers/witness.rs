@@ -5,7 +5,7 @@ use super::{
     SignerCallError,
     peer::{Needed, Peer},
 };
-use crate::checkpoints::{Answer, Submission, Witness};
+use crate::checkpoints::{CosignOutcome, Submission, Witness};
 use std::sync::Arc;
 use strongroom_domain::{
     ErrorCode,
@@ -19,39 +19,39 @@ pub(super) struct SignerWitness {
 }
 
 impl SignerWitness {
-    async fn ask(&self, submission: &Submission) -> Answer {
+    async fn ask(&self, submission: &Submission) -> CosignOutcome {
         let needed = Needed { read: submission.size, seen_checkpoint: 0 };
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
-            Err(SignerCallError::OtherLog { reason, .. }) => return Answer::Fork(reason),
-            Err(SignerCallError::Unreachable { reason, .. }) => return Answer::Unavailable(reason),
-            Err(error) => return Answer::Unavailable(error.to_string()),
+            Err(SignerCallError::OtherLog { reason, .. }) => return CosignOutcome::Fork(reason),
+            Err(SignerCallError::Unreachable { reason, .. }) => return CosignOutcome::Unavailable(reason),
+            Err(error) => return CosignOutcome::Unavailable(error.to_string()),
         };
         let order = SignerRequest::Cosign {
             old: submission.old,
             proof: submission.proof.clone(),
             checkpoint: submission.checkpoint.clone(),
         };
-        match link.ask(&order).await {
+        match link.request(&order).await {
             Ok(reply) => self.judge(reply),
-            Err(error) => Answer::Unavailable(error.to_string()),
+            Err(error) => CosignOutcome::Unavailable(error.to_string()),
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-    fn judge(&self, reply: SignerResponse) -> Answer {
+    fn judge(&self, reply: SignerResponse) -> CosignOutcome {
         match reply {
-            SignerResponse::Cosigned { signature } => Answer::Cosigned(signature),
-            SignerResponse::WitnessConflict { size } => Answer::Conflict { size },
+            SignerResponse::Cosigned { signature } => CosignOutcome::Cosigned(signature),
+            SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.rule) => {
                 let reason = refusal.to_string();
                 self.peer.report_other_log(reason.clone());
-                Answer::Fork(reason)
+                CosignOutcome::Fork(reason)
             }
-            SignerResponse::Refused(refusal) => Answer::Refused(refusal.to_string()),
-            SignerResponse::Unavailable { reason } => Answer::Unavailable(reason),
-            SignerResponse::Corrupt { reason, .. } => Answer::Refused(format!("corrupt: {reason}")),
-            _ => Answer::Refused("it sent a reply that doesn't fit the order".to_owned()),
+            SignerResponse::Refused(refusal) => CosignOutcome::Refused(refusal.to_string()),
+            SignerResponse::Unavailable { reason } => CosignOutcome::Unavailable(reason),
+            SignerResponse::Corrupt { reason, .. } => CosignOutcome::Refused(format!("corrupt: {reason}")),
+            _ => CosignOutcome::Refused("it sent a reply that doesn't fit the order".to_owned()),
         }
     }
 }
@@ -66,7 +66,7 @@ impl Witness for SignerWitness {
         &self.name
     }
 
-    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer> {
+    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(self.ask(submission))
     }
 }

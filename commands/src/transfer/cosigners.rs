@@ -6,7 +6,7 @@
 //! Only Bitcoin's family has such wallets. So this file depends on that family, unlike all other background jobs.
 
 use super::{
-    Memory, SHORT_WAIT, Transfers,
+    TransferScratch, SHORT_WAIT, Transfers,
     sign::{Signing, signed_attempt},
     signing_failed::SignerFailure,
     spender::record_found,
@@ -256,7 +256,7 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        memory: &mut Memory,
+        memory: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         let stored = match self.bus.read(|state| StoredAttempt::load(state, id)) {
             Ok(stored) => stored,

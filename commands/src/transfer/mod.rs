@@ -70,7 +70,7 @@ use tokio::sync::Semaphore;
 
 /// How long the job waits before it replaces a transaction, and how often it asks nodes.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct TransferSettings {
     /// How often a node is asked for a transaction if there is no new block.
     pub look_every: Duration,
     /// A transaction that waits this long for a block is replaced if the current fees are higher. A transfer that
@@ -78,7 +78,7 @@ pub struct Settings {
     pub stuck_after: Duration,
 }
 
-impl Default for Settings {
+impl Default for TransferSettings {
     fn default() -> Self {
         Self { look_every: Duration::from_secs(30), stuck_after: Duration::from_mins(20) }
     }
@@ -93,7 +93,7 @@ pub struct Transfers {
     signers: Signers,
     checkpoints: Checkpoints,
     nodes: Arc<ChainNodes>,
-    settings: Settings,
+    settings: TransferSettings,
     /// Limits simultaneous look-ups of transactions. Each block wakes all transfers of its network, which would
     /// otherwise all ask its node at once.
     lookups: BTreeMap<Network, Semaphore>,
@@ -103,7 +103,7 @@ pub struct Transfers {
 
 /// A transfer's state that is kept in memory between its steps. The log has everything that a restart must not lose.
 #[derive(Default)]
-pub struct Memory {
+pub struct TransferScratch {
     signing: Signing,
     watching: Watching,
 }
@@ -115,7 +115,7 @@ impl Job for Transfers {
     /// Threshold ECDSA takes four rounds, and a slow signer may need 30 s for each.
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = TransferId;
-    type Memory = Memory;
+    type Memory = TransferScratch;
 
     fn items(&self) -> Vec<TransferId> {
         self.open_transfers(|transfer| {
@@ -179,7 +179,7 @@ impl Job for Transfers {
         network.map_or_else(String::new, |network| network.to_string())
     }
 
-    async fn step(&self, id: &TransferId, memory: &mut Memory) -> Result<Next, StepError> {
+    async fn step(&self, id: &TransferId, memory: &mut TransferScratch) -> Result<Next, StepError> {
         let Some(transfer) = self.bus.read(|state| state.transfers.get(id).cloned()) else {
             return Ok(Next::Done);
         };
@@ -204,7 +204,7 @@ impl Transfers {
         signers: Signers,
         checkpoints: Checkpoints,
         nodes: Arc<ChainNodes>,
-        settings: Settings,
+        settings: TransferSettings,
     ) -> Self {
         let lookups = |network| (network, Semaphore::new(watch::MAX_LOOKUPS));
         Self {
@@ -222,7 +222,7 @@ impl Transfers {
         &self,
         id: TransferId,
         transfer: &Transfer,
-        memory: &mut Memory,
+        memory: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         // Any attempt that was ever signed can be in a block, even one that was replaced later. So the chain is asked
         // before anything else is done for the transfer.

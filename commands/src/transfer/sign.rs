@@ -3,13 +3,13 @@
 //! The server sees neither keys nor key shares.
 
 use super::{
-    Memory, Transfers,
+    TransferScratch, Transfers,
     signing_failed::{Failures, SignerFailure, signer_failure},
     wait_for_key,
 };
 use crate::{
     lookup::key_and_holders,
-    signers::session::{Answer, SessionError, SigningSession},
+    signers::session::{SessionFailure, SessionError, SigningSession},
     worker::{Next, StepError},
 };
 use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
@@ -56,7 +56,7 @@ pub(super) fn signed_attempt(attempt: u32, signed: SignedTx) -> AttemptSigned {
 
 /// Explains an answer that is not the expected one. A lost or unreadable answer proves nothing, so the signer is asked
 /// again.
-fn failure(signer: SignerId, answer: Answer) -> SignerFailure {
+fn failure(signer: SignerId, answer: SessionFailure) -> SignerFailure {
     match answer {
         Ok(reply) => signer_failure(signer, reply),
         Err(error) => SignerFailure::Unavailable(error.to_string()),
@@ -80,7 +80,7 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-        memory: &mut Memory,
+        memory: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         // Earlier steps have waited until their entries were durable, so the head is not before the attempt.
         let head = self.bus.log().head().position.get();
@@ -148,7 +148,7 @@ impl Transfers {
         &self,
         id: TransferId,
         signed: AttemptSigned,
-        memory: &mut Memory,
+        memory: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         memory.signing.signed = Some(signed.clone());
         let next = self.execute(Command::RecordSigned { transfer: id, signed }).await?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use strongroom_commands::{
     Bus,
     checkpoints::{
-        Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Settings,
+        CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, CheckpointSettings,
     },
     signers::{HeadSigner, Signers},
     worker::Worker,
@@ -58,7 +58,7 @@ impl HeadSigner for NoLogKeys {
     }
 }
 
-impl CheckpointKeeper for NoLogKeys {
+impl CheckpointStore for NoLogKeys {
     fn keep(&self, _: &str) -> Result<(), String> {
         Ok(())
     }
@@ -70,7 +70,7 @@ impl CheckpointKeeper for NoLogKeys {
 
 /// Connections to no signers.
 pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
-    let board = Board::new(None);
+    let board = CheckpointCache::new(None);
     let head_signer: Arc<dyn HeadSigner> = Arc::new(NoLogKeys);
     let signers = Signers::start(bus, &server_key(), Vec::new(), &board, &head_signer);
     let parts = CheckpointParts {
@@ -79,7 +79,7 @@ pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
         witnesses: signers.witnesses(bus),
         signer: Arc::new(NoLogKeys),
         keeper: Arc::new(NoLogKeys),
-        settings: Settings::default(),
+        settings: CheckpointSettings::default(),
     };
     (signers, Checkpoints::start(parts, &mut Worker::new(bus)))
 }

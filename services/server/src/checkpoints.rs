@@ -10,7 +10,7 @@ use strongroom_api::config::Config;
 use strongroom_commands::{
     Bus,
     checkpoints::{
-        Board, CheckpointKeeper, CheckpointParts, Checkpoints, Settings, Witness, recall,
+        CheckpointCache, CheckpointStore, CheckpointParts, Checkpoints, CheckpointSettings, Witness, recall,
         recall_earlier,
     },
     signers::Signers,
@@ -31,7 +31,7 @@ impl CheckpointFile {
     }
 }
 
-impl CheckpointKeeper for CheckpointFile {
+impl CheckpointStore for CheckpointFile {
     fn keep(&self, checkpoint: &str) -> Result<(), String> {
         write_durably(&self.0, checkpoint.as_bytes(), Existing::Replace)
             .map_err(|error| error.to_string())
@@ -45,23 +45,23 @@ impl CheckpointKeeper for CheckpointFile {
 
 /// What publishing needs.
 pub(super) struct Publishing {
-    pub(super) board: Board,
+    pub(super) board: CheckpointCache,
     pub(super) file: CheckpointFile,
     pub(super) keys: Arc<OpenLogKeys>,
 }
 
 /// Reads the newest checkpoint, and compares it with the log. Reads the earlier ones, too.
-pub(super) async fn recall_board(bus: &Bus, file: &CheckpointFile) -> Result<Board, ServeError> {
+pub(super) async fn recall_board(bus: &Bus, file: &CheckpointFile) -> Result<CheckpointCache, ServeError> {
     let text = match fs::read_to_string(&file.0) {
         Ok(text) => text,
         // No checkpoint was published yet.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Board::new(None)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(CheckpointCache::new(None)),
         Err(error) => {
             let reason = format!("can't read the newest checkpoint: {}: {error}", file.0.display());
             return Err(ServeError::Setting(reason));
         }
     };
-    let board = Board::new(recall(bus, &text).await?.map(Arc::new));
+    let board = CheckpointCache::new(recall(bus, &text).await?.map(Arc::new));
     // If the earlier ones are missing or damaged, signers that were away only wait longer.
     let earlier = fs::read(file.earlier()).unwrap_or_default();
     let earlier: Vec<String> = serde_json::from_slice(&earlier).unwrap_or_default();
@@ -84,7 +84,7 @@ pub(super) fn start(
         witnesses,
         signer: keys,
         keeper: Arc::new(file),
-        settings: Settings::default(),
+        settings: CheckpointSettings::default(),
     };
     Ok(Checkpoints::start(parts, worker))
 }

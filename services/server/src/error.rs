@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr};
 
 use strongroom_api::{mail::MailError, sign_in::SignInError};
-use strongroom_commands::{bus::LoadError, checkpoints::KeptError};
+use strongroom_commands::{bus::LoadError, checkpoints::LogRollbackError};
 use strongroom_projections::RunError;
 use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::SecretFileError;
@@ -25,7 +25,7 @@ pub enum ServeError {
     #[error(transparent)]
     State(#[from] StateError),
     #[error(transparent)]
-    Kept(#[from] KeptError),
+    Kept(#[from] LogRollbackError),
     #[error(transparent)]
     LostEntries(#[from] crate::recovery::LostEntriesError),
     /// A setting, or a file that it names, can't be used. The text says which, and why.

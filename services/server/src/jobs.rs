@@ -239,8 +239,8 @@ pub(super) fn start_mail(
     Ok(())
 }
 
-fn transfer_settings(pace: &Pace) -> transfer::Settings {
-    transfer::Settings {
+fn transfer_settings(pace: &Pace) -> transfer::TransferSettings {
+    transfer::TransferSettings {
         look_every: Duration::from_millis(pace.transaction_poll_ms.max(1)),
         stuck_after: Duration::from_millis(pace.stuck_after_ms),
     }

@@ -12,7 +12,7 @@ use std::{
 use strongroom_api::config::Config;
 use strongroom_commands::{
     Bus,
-    checkpoints::Board,
+    checkpoints::CheckpointCache,
     signers::{SignerClaim, SignerCopies},
 };
 use strongroom_domain::{SignerId, audit::VerifiedState, charter::CharterInForce};
@@ -74,7 +74,7 @@ pub(super) async fn require_complete_log(
     config: &Config,
     bus: &Bus,
     tls: &TlsKey,
-    board: &Board,
+    board: &CheckpointCache,
 ) -> Result<(), ServeError> {
     let charter = bus.read(|state| state.charter.in_force().ok().cloned());
     let charter = charter.ok_or(ServeError::NoCharter)?;

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::{StatusCode, Url, header::CONTENT_TYPE};
 use strongroom_api::config::WitnessConfig;
-use strongroom_commands::checkpoints::{Answer, Submission, Witness};
+use strongroom_commands::checkpoints::{CosignOutcome, Submission, Witness};
 use strongroom_store::BoxFuture;
 
 use crate::{ServeError, http_client};
@@ -36,7 +36,7 @@ impl HttpWitness {
     }
 
     /// Fails if the witness doesn't answer.
-    async fn ask(&self, submission: &Submission) -> Result<Answer, String> {
+    async fn ask(&self, submission: &Submission) -> Result<CosignOutcome, String> {
         let sent = self.client.post(self.url.clone()).body(body(submission)).send().await;
         let response = sent.map_err(http_client::error_text)?;
         let status = response.status();
@@ -63,28 +63,28 @@ fn body(submission: &Submission) -> String {
     body
 }
 
-fn judge(status: StatusCode, is_size: bool, text: String) -> Answer {
+fn judge(status: StatusCode, is_size: bool, text: String) -> CosignOutcome {
     let quoted = || {
         let words: String = text.trim().escape_debug().take(MAX_QUOTED_CHARS).collect();
         format!("{status}: {words}")
     };
     match status {
-        StatusCode::OK => Answer::Cosigned(text),
+        StatusCode::OK => CosignOutcome::Cosigned(text),
         StatusCode::CONFLICT if is_size => match text.trim_end().parse() {
-            Ok(size) => Answer::Conflict { size },
-            Err(_) => Answer::Refused(quoted()),
+            Ok(size) => CosignOutcome::Conflict { size },
+            Err(_) => CosignOutcome::Refused(quoted()),
         },
         // Our proof is right, so the witness has seen another log with this name.
-        StatusCode::UNPROCESSABLE_ENTITY => Answer::Fork(quoted()),
+        StatusCode::UNPROCESSABLE_ENTITY => CosignOutcome::Fork(quoted()),
         StatusCode::NOT_FOUND => {
-            Answer::Refused(format!("the witness doesn't know this log ({})", quoted()))
+            CosignOutcome::Refused(format!("the witness doesn't know this log ({})", quoted()))
         }
         StatusCode::FORBIDDEN => {
-            Answer::Refused(format!("the witness knows other keys of this log ({})", quoted()))
+            CosignOutcome::Refused(format!("the witness knows other keys of this log ({})", quoted()))
         }
-        StatusCode::TOO_MANY_REQUESTS => Answer::Unavailable(quoted()),
-        other if other.is_server_error() => Answer::Unavailable(quoted()),
-        _ => Answer::Refused(quoted()),
+        StatusCode::TOO_MANY_REQUESTS => CosignOutcome::Unavailable(quoted()),
+        other if other.is_server_error() => CosignOutcome::Unavailable(quoted()),
+        _ => CosignOutcome::Refused(quoted()),
     }
 }
 
@@ -93,8 +93,8 @@ impl Witness for HttpWitness {
         &self.name
     }
 
-    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer> {
-        Box::pin(async { self.ask(submission).await.unwrap_or_else(Answer::Unavailable) })
+    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
+        Box::pin(async { self.ask(submission).await.unwrap_or_else(CosignOutcome::Unavailable) })
     }
 }
 
@@ -122,19 +122,19 @@ mod tests {
         let judged = |status: u16, size: bool, text: &str| {
             judge(StatusCode::from_u16(status).unwrap(), size, text.to_owned())
         };
-        assert_eq!(judged(200, false, "— a b\n"), Answer::Cosigned("— a b\n".to_owned()));
-        assert_eq!(judged(409, true, "17\n"), Answer::Conflict { size: 17 });
+        assert_eq!(judged(200, false, "— a b\n"), CosignOutcome::Cosigned("— a b\n".to_owned()));
+        assert_eq!(judged(409, true, "17\n"), CosignOutcome::Conflict { size: 17 });
         for (status, size, text) in [(409, true, "many\n"), (409, false, "17\n"), (400, false, "")]
         {
-            assert!(matches!(judged(status, size, text), Answer::Refused(_)), "{status} {text}");
+            assert!(matches!(judged(status, size, text), CosignOutcome::Refused(_)), "{status} {text}");
         }
         for status in [403, 404, 302] {
-            assert!(matches!(judged(status, false, "no"), Answer::Refused(_)), "{status}");
+            assert!(matches!(judged(status, false, "no"), CosignOutcome::Refused(_)), "{status}");
         }
         for status in [429, 500, 503] {
-            assert!(matches!(judged(status, false, "no"), Answer::Unavailable(_)), "{status}");
+            assert!(matches!(judged(status, false, "no"), CosignOutcome::Unavailable(_)), "{status}");
         }
-        assert!(matches!(judged(422, false, "no"), Answer::Fork(_)));
+        assert!(matches!(judged(422, false, "no"), CosignOutcome::Fork(_)));
     }
 
     #[test]

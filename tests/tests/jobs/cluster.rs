@@ -9,7 +9,7 @@ use std::time::Duration;
 use strongroom_commands::Bus;
 use strongroom_commands::ceremony::Ceremonies;
 use strongroom_commands::checkpoints::{
-    Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Policy, Settings,
+    CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, Policy, CheckpointSettings,
 };
 use strongroom_commands::proof::Proofs;
 use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
@@ -43,7 +43,7 @@ impl HeadSigner for LogSigner {
     }
 }
 
-impl CheckpointKeeper for LogSigner {
+impl CheckpointStore for LogSigner {
     fn keep(&self, checkpoint: &str) -> Result<(), String> {
         let keep = || *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
         self.faults.call_blocking(keep).map_err(|_: NoAnswer| "no answer".to_owned())
@@ -93,7 +93,7 @@ impl SignerCluster {
     /// Starts the jobs that work with signers, except `transfers`.
     pub(crate) fn start(&self, bus: &Bus, worker: &mut Worker) -> (Signers, Checkpoints) {
         let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
-        let board = Board::new(None);
+        let board = CheckpointCache::new(None);
         let head_signer: Arc<dyn HeadSigner> = Arc::<LogSigner>::clone(&self.log_signer);
         let signers = Signers::start(bus, &server_key(), endpoints, &board, &head_signer);
         worker.wake_on(signers.changes(), Wakeup::Signers);
@@ -103,7 +103,7 @@ impl SignerCluster {
             witnesses: signers.witnesses(bus),
             signer: Arc::<LogSigner>::clone(&self.log_signer),
             keeper: Arc::<LogSigner>::clone(&self.log_signer),
-            settings: Settings::default(),
+            settings: CheckpointSettings::default(),
         };
         let checkpoints = Checkpoints::start(parts, worker);
         worker.start(SignerHealth(signers.clone()));

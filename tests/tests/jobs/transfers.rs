@@ -20,7 +20,7 @@ use strongroom_commands::deposits::Blocks;
 use strongroom_commands::moves::Moves;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::transfer::{
-    FeeEstimate, Settings, Transfers, check_payment, default_fee_cap,
+    FeeEstimate, TransferSettings, Transfers, check_payment, default_fee_cap,
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes, Request};
@@ -380,7 +380,7 @@ fn submit(network: Network, node: &Node, bus: &Bus, worker: &mut Worker) {
     let nodes = client(network, node.address);
     node.watch(&nodes, bus, worker);
     let (signers, checkpoints) = unreachable_signers(bus);
-    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
+    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
 }
 
 /// A transfer that is signed, but not submitted.
@@ -490,7 +490,7 @@ fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
 
         let mut worker = Worker::new(&bus);
         let (signers, checkpoints) = unreachable_signers(&bus);
-        worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
+        worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
         let handle = worker.handle();
         let waiting = || handle.waiting(Transfers::NAME, transfer);
         let waits_for_node = || waiting().is_some_and(|wait| wait.reason.contains("lacks block 4"));
@@ -610,7 +610,7 @@ pub(crate) fn pay(
     node.watch(&nodes, bus, worker);
     let (signers, checkpoints) = cluster.start(bus, worker);
     let connections = signers.clone();
-    let settings = Settings::default();
+    let settings = TransferSettings::default();
     worker.start(Transfers::new(bus.clone(), signers, checkpoints, Arc::clone(&nodes), settings));
     worker.start(Moves { bus: bus.clone(), nodes });
     connections

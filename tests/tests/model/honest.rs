@@ -10,7 +10,7 @@ use crate::reading::TransferEnd;
 use crate::signer::SignerDisk;
 use crate::transaction::{CANCELLATION, Set, TxId, bit, has, members};
 use std::collections::BTreeSet;
-use strongroom_commands::signers::Turns;
+use strongroom_commands::signers::SignerSelection;
 use strongroom_commands::transfer::{
     FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure,
 };
@@ -104,7 +104,7 @@ fn list(set: Set) -> Vec<SignerId> {
 
 /// Chooses two of these signers.
 fn choose(up: Set) -> Option<Set> {
-    Turns::default().choose(&list(up), 2).map(|signers| set(&signers))
+    SignerSelection::default().choose(&list(up), 2).map(|signers| set(&signers))
 }
 
 fn set(ids: &[SignerId]) -> Set {
@@ -328,7 +328,7 @@ impl Honest {
         let (_, tx) = attempt(log.state(), ONLY_TRANSFER)?;
         let life = log.reading.life(ONLY_TRANSFER);
         let current = list(current);
-        let mut turns = Turns::default();
+        let mut turns = SignerSelection::default();
         turns.failed(&current, &ids(suspects));
         let next = next_attempt(FailedSigning {
             holders: &list(0b111),

@@ -33,7 +33,7 @@ fn refused(reason: &str) -> SignerResponse {
 async fn answers_may_come_in_any_order() {
     let (link, mut peer) = pair();
     let (first, second, ()) =
-        tokio::join!(link.ask(&SignerRequest::Status), link.ask(&SignerRequest::Status), async {
+        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
             let ids = requests(&mut peer, 2).await;
             for id in ids.into_iter().rev() {
                 answer(&mut peer, id, &refused(&id.to_string())).await;
@@ -46,7 +46,7 @@ async fn answers_may_come_in_any_order() {
 #[tokio::test]
 async fn an_answer_without_a_request_is_ignored() {
     let (link, mut peer) = pair();
-    let (told, ()) = tokio::join!(link.ask(&SignerRequest::Status), async {
+    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
         answer(&mut peer, 77, &refused("stranger")).await;
         answer(&mut peer, 1, &refused("mine")).await;
@@ -58,7 +58,7 @@ async fn an_answer_without_a_request_is_ignored() {
 async fn all_callers_get_an_error_when_the_connection_ends() {
     let (link, mut peer) = pair();
     let (first, second, ()) =
-        tokio::join!(link.ask(&SignerRequest::Status), link.ask(&SignerRequest::Status), async {
+        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
             requests(&mut peer, 2).await;
             drop(peer);
         });
@@ -71,7 +71,7 @@ async fn all_callers_get_an_error_when_the_connection_ends() {
 async fn a_malformed_reply_fails_only_its_own_request() {
     let (link, mut peer) = pair();
     let (told, again, ()) =
-        tokio::join!(link.ask(&SignerRequest::Status), link.ask(&SignerRequest::Status), async {
+        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
             requests(&mut peer, 2).await;
             peer.write_all(&encode(1, b"{\"answer\":\"yes\"}").unwrap()).await.unwrap();
             answer(&mut peer, 2, &refused("well")).await;
@@ -83,7 +83,7 @@ async fn a_malformed_reply_fails_only_its_own_request() {
 #[tokio::test]
 async fn a_frame_too_long_ends_the_connection() {
     let (link, mut peer) = pair();
-    let (told, ()) = tokio::join!(link.ask(&SignerRequest::Status), async {
+    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         peer.write_all(&[0xff; 12]).await.unwrap();
     });
     assert!(matches!(told, Err(LinkError::Closed(_))), "{told:?}");
@@ -93,12 +93,12 @@ async fn a_frame_too_long_ends_the_connection() {
 async fn a_silent_signer_is_disconnected_only_if_it_owes_an_answer() {
     let (link, mut peer) = pair();
     tokio::time::sleep(SILENCE_TIMEOUT * 20).await;
-    let (told, ()) = tokio::join!(link.ask(&SignerRequest::Status), async {
+    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
         answer(&mut peer, 1, &refused("here")).await;
     });
     assert_eq!(told, Ok(refused("here")));
-    let told = link.ask(&SignerRequest::Status).await;
+    let told = link.request(&SignerRequest::Status).await;
     assert_eq!(told, Err(LinkError::Closed("the signer does not answer".to_owned())));
 }
 
@@ -106,7 +106,7 @@ async fn a_silent_signer_is_disconnected_only_if_it_owes_an_answer() {
 async fn a_closed_connection_refuses_requests() {
     let (link, _peer) = pair();
     link.close("enough");
-    let told = link.ask(&SignerRequest::Status).await;
+    let told = link.request(&SignerRequest::Status).await;
     assert_eq!(told, Err(LinkError::Closed("enough".to_owned())));
 }
 

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_commands::Bus;
 use strongroom_commands::checkpoints::{
-    Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, CosignedCheckpoint,
-    Settings, Witness,
+    CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, CosignedCheckpoint,
+    CheckpointSettings, Witness,
 };
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands_testkit::{BusExt as _, empty_bus};
@@ -24,8 +24,8 @@ use tokio::sync::watch;
 const SIGNERS: [u8; 3] = [1, 2, 3];
 
 /// No round begins unless a caller asks for it.
-pub(crate) fn on_demand() -> Settings {
-    Settings {
+pub(crate) fn on_demand() -> CheckpointSettings {
+    CheckpointSettings {
         every: Duration::from_hours(1),
         entries: u64::MAX,
         cover_timeout: Duration::from_mins(1),
@@ -67,7 +67,7 @@ impl MemoryKeeper {
     }
 }
 
-impl CheckpointKeeper for MemoryKeeper {
+impl CheckpointStore for MemoryKeeper {
     fn keep(&self, checkpoint: &str) -> Result<(), String> {
         if let Some(reason) = self.broken.lock().unwrap().clone() {
             return Err(reason);
@@ -102,7 +102,7 @@ pub(crate) struct PublisherParts {
     pub(crate) witnesses: Vec<TestWitness>,
     pub(crate) keys: Arc<Keys>,
     pub(crate) keeper: Arc<MemoryKeeper>,
-    pub(crate) board: Board,
+    pub(crate) board: CheckpointCache,
     pub(crate) changes: watch::Sender<u64>,
 }
 
@@ -114,12 +114,12 @@ impl PublisherParts {
             witnesses: SIGNERS.map(|number| TestWitness::new(number, keys.verifier())).into(),
             keys: Arc::new(Keys { keys, signed: AtomicU64::new(0) }),
             keeper: Arc::default(),
-            board: Board::new(None),
+            board: CheckpointCache::new(None),
             changes: watch::Sender::new(0),
         }
     }
 
-    pub(crate) fn publish(&self, settings: Settings) -> Publisher {
+    pub(crate) fn publish(&self, settings: CheckpointSettings) -> Publisher {
         let witness = |witness: &TestWitness| -> Arc<dyn Witness> { Arc::new(witness.clone()) };
         let mut worker = Worker::new(&self.bus);
         worker.wake_on(self.changes.subscribe(), Wakeup::Signers);

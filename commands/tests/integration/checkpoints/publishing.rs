@@ -8,20 +8,20 @@
 use super::publisher::{PublisherParts, append, on_demand};
 use super::witness::Mood;
 use std::time::Duration;
-use strongroom_commands::checkpoints::{Settings, Witness as _};
+use strongroom_commands::checkpoints::{CheckpointSettings, Witness as _};
 use strongroom_eventlog::{Digest, TreeHead};
 use strongroom_store::tree_head;
 
 /// With a short time between rounds, so that callers soon get newer cosignatures.
-fn often() -> Settings {
-    Settings { every: Duration::from_millis(10), ..on_demand() }
+fn often() -> CheckpointSettings {
+    CheckpointSettings { every: Duration::from_millis(10), ..on_demand() }
 }
 
 #[tokio::test]
 async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_covered(position, 1).await.unwrap();
@@ -50,7 +50,7 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
 async fn a_key_with_threshold_two_needs_one_more_witness() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_covered(position, 1).await.unwrap();
@@ -114,12 +114,12 @@ async fn all_waiting_callers_share_a_round() {
 #[tokio::test]
 async fn a_checkpoint_is_made_after_a_time_or_a_number_of_entries() {
     let parts = PublisherParts::new().await;
-    let publisher = parts.publish(Settings { every: Duration::from_millis(20), ..on_demand() });
+    let publisher = parts.publish(CheckpointSettings { every: Duration::from_millis(20), ..on_demand() });
     let position = append(&parts.bus).await;
     parts.wait_until_shown(|shown| shown.head.size == position).await;
     drop(publisher);
     let every = Duration::from_millis(100) * 1000;
-    let _publisher = parts.publish(Settings { entries: 3, every, ..on_demand() });
+    let _publisher = parts.publish(CheckpointSettings { entries: 3, every, ..on_demand() });
     for _ in 0..2 {
         append(&parts.bus).await;
     }
@@ -200,7 +200,7 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
 async fn too_few_witnesses_soon_raise_an_alarm() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..often() });
+        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..often() });
     parts.witnesses[0].set_mood(Mood::Away);
     parts.witnesses[1].set_mood(Mood::Away);
     publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap_err();
@@ -222,7 +222,7 @@ async fn too_few_witnesses_soon_raise_an_alarm() {
 async fn a_false_cosignature_does_not_count() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(Settings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::False);
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
@@ -275,7 +275,7 @@ async fn nobody_waits_for_an_entry_that_does_not_exist() {
 async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(Settings { cover_timeout: Duration::from_secs(5), ..on_demand() });
+        parts.publish(CheckpointSettings { cover_timeout: Duration::from_secs(5), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Chatty);
     for slow in &parts.witnesses[1..] {
         slow.set_answering(false);

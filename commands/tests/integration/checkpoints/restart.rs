@@ -5,7 +5,7 @@
 use super::publisher::{PublisherParts, append, on_demand, witnessed_bus};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use strongroom_commands::checkpoints::{Board, KeptError, recall, recall_earlier};
+use strongroom_commands::checkpoints::{CheckpointCache, LogRollbackError, recall, recall_earlier};
 use strongroom_eventlog::{Note, NoteSignature};
 
 #[tokio::test]
@@ -45,7 +45,7 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     let older = witnessed_bus().await;
     assert_eq!(append(&older).await, start);
     let error = recall(&older, &kept).await.unwrap_err();
-    let KeptError::Older { end: ends, cosigned } = error else { panic!("{error}") };
+    let LogRollbackError::Older { end: ends, cosigned } = error else { panic!("{error}") };
     assert_eq!((ends, cosigned), (start, end));
     assert!(error.to_string().contains("strongroom-server ledger recover"), "{error}");
 
@@ -53,14 +53,14 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     let resumed = kept.replacen('\n', "/3\n", 1);
     let error = recall(&parts.bus, &resumed).await.unwrap_err();
     assert!(
-        matches!(error, KeptError::BeforeResumption { resumptions: 0, cosigned: 3 }),
+        matches!(error, LogRollbackError::BeforeResumption { resumptions: 0, cosigned: 3 }),
         "{error}"
     );
 
     // A log of the same length, with other entries.
     append(&older).await;
     let error = recall(&older, &kept).await.unwrap_err();
-    assert!(matches!(error, KeptError::Other(size) if size == end), "{error}");
+    assert!(matches!(error, LogRollbackError::Other(size) if size == end), "{error}");
 }
 
 #[tokio::test]
@@ -74,7 +74,7 @@ async fn an_altered_saved_checkpoint_is_refused() {
     let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
     for bad in [larger, String::new(), "text\n".to_owned()] {
         let error = recall(&parts.bus, &bad).await.unwrap_err();
-        assert!(matches!(error, KeptError::Damaged(_)), "{bad}: {error}");
+        assert!(matches!(error, LogRollbackError::Damaged(_)), "{bad}: {error}");
     }
 }
 
@@ -91,7 +91,7 @@ async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
     let short = format!("{}\n{}", note.text(), fewer.collect::<String>());
     assert_eq!(recall(&parts.bus, &short).await.unwrap(), None);
     let error = recall(&witnessed_bus().await, &short).await.unwrap_err();
-    assert!(matches!(error, KeptError::Other(_)), "{error}");
+    assert!(matches!(error, LogRollbackError::Other(_)), "{error}");
 }
 
 /// Otherwise the waiting time of a payment would begin again at an offline signer's next visit.
@@ -119,7 +119,7 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     publisher.publish(1).await.unwrap();
     drop(publisher);
     let kept = recall(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
-    parts.board = Board::new(kept.map(Arc::new));
+    parts.board = CheckpointCache::new(kept.map(Arc::new));
     let publisher = parts.publish(on_demand());
     let signed = parts.keys.signature_count();
     publisher.wait_until_covered(1, 1).await.unwrap();

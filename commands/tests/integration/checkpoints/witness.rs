@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use strongroom_commands::checkpoints::{Answer, Submission, Witness};
+use strongroom_commands::checkpoints::{CosignOutcome, Submission, Witness};
 use strongroom_domain_testkit::{
     checkpoints::signer_witness,
     names::{LOG, clock},
@@ -89,10 +89,10 @@ impl TestWitness {
         self.0.request_count.load(Ordering::SeqCst)
     }
 
-    fn judge(&self, submission: &Submission) -> Answer {
+    fn judge(&self, submission: &Submission) -> CosignOutcome {
         let mood = *self.0.mood.borrow();
         if mood == Mood::Away {
-            return Answer::Unavailable("away".to_owned());
+            return CosignOutcome::Unavailable("away".to_owned());
         }
         let request = AddCheckpoint {
             old: submission.old,
@@ -112,11 +112,11 @@ impl TestWitness {
                     let at = now.plus_seconds(second);
                     key.cosign(&accepted, at).unwrap().to_string()
                 };
-                Answer::Cosigned((0..lines).map(line).collect())
+                CosignOutcome::Cosigned((0..lines).map(line).collect())
             }
-            Err(WitnessRefusal::Conflict { size }) => Answer::Conflict { size },
-            Err(refusal @ WitnessRefusal::Inconsistent(_)) => Answer::Fork(refusal.to_string()),
-            Err(refusal) => Answer::Refused(refusal.to_string()),
+            Err(WitnessRefusal::Conflict { size }) => CosignOutcome::Conflict { size },
+            Err(refusal @ WitnessRefusal::Inconsistent(_)) => CosignOutcome::Fork(refusal.to_string()),
+            Err(refusal) => CosignOutcome::Refused(refusal.to_string()),
         }
     }
 }
@@ -126,7 +126,7 @@ impl Witness for TestWitness {
         &self.0.name
     }
 
-    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer> {
+    fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(async move {
             self.0.request_count.fetch_add(1, Ordering::SeqCst);
             self.0.is_answering.subscribe().wait_for(|is_answering| *is_answering).await.unwrap();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use strongroom_commands::deadlines::Deadlines;
 use strongroom_commands::signers::SignerCallError;
-use strongroom_commands::transfer::{Settings, Transfers};
+use strongroom_commands::transfer::{TransferSettings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
 use strongroom_commands::{Bus, ChainNodes};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus, unreachable_signers};
@@ -19,7 +19,7 @@ fn start(bus: &Bus) -> Worker {
     let mut worker = Worker::new(bus);
     let nodes = Arc::new(ChainNodes::new());
     let (signers, checkpoints) = unreachable_signers(bus);
-    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
+    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
     worker
 }
 

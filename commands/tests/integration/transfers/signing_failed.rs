@@ -3,7 +3,7 @@
 //! single HSM, and for a pool, in which each holder has the whole key.
 
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_commands::signers::Turns;
+use strongroom_commands::signers::SignerSelection;
 use strongroom_commands::transfer::{
     FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure,
 };
@@ -116,7 +116,7 @@ fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
         for refused in &sets {
             for unable_signers in sets.iter().map(unable_signers) {
                 for failed in &sets {
-                    let mut turns = Turns::default();
+                    let mut turns = SignerSelection::default();
                     turns.failed(current, failed);
                     let next = turns.choose(&able(holders, refused, &unable_signers), threshold);
                     for (failures, has_expired) in [(1, false), (2, false), (9, false), (9, true)] {

@@ -4,7 +4,7 @@
 use std::fs;
 
 use strongroom_api::config::Config;
-use strongroom_commands::checkpoints::KeptError;
+use strongroom_commands::checkpoints::LogRollbackError;
 use strongroom_eventlog::{
     KeyName, LogVerifier, Note, Payload, Receipt, Tiles, WitnessPolicy, leaf_hash,
     tree::{Tile, root, root_tiles},
@@ -262,7 +262,7 @@ async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
     fs::write(home.path("data/log.db"), copy).unwrap();
     let config = Config::read(&home.path("strongroom.toml")).unwrap();
     let refused = Server::open(config).await.err().unwrap();
-    let ServeError::Kept(KeptError::Older { end, cosigned }) = &refused else {
+    let ServeError::Kept(LogRollbackError::Older { end, cosigned }) = &refused else {
         panic!("{refused}")
     };
     assert_eq!(*cosigned, size);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
 
-use strongroom_credentials::TokenId;
+use strongroom_credentials::ApiTokenId;
 
 /// Before an important request, people prove again who they are (step-up). The proof counts for so many
 /// seconds.
@@ -34,7 +34,7 @@ pub enum Credential {
     /// passkey.
     Guest,
     /// A person's API token.
-    Token(TokenId),
+    Token(ApiTokenId),
     /// A request that a machine signed.
     Machine {
         /// The only operations that the machine may use. Empty: all that its roles allow.

@@ -25,7 +25,7 @@ use crate::{
     access::network_of,
     config::Limits,
     sign_in::is_proxy,
-    slots::{Holder, Slots},
+    slots::{Holder, ConcurrencyLimiter},
 };
 
 /// How long to wait if the system has no file descriptors or memory left.
@@ -56,7 +56,7 @@ impl Serving {
         let count = limits.connections.get();
         let size = usize::try_from(count).unwrap_or(Semaphore::MAX_PERMITS);
         let all_slots = Arc::new(Semaphore::new(size));
-        let range_slots = Slots::new(size, "too many connections are open");
+        let range_slots = ConcurrencyLimiter::new(size, "too many connections are open");
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(header_timeout);
         loop {

@@ -21,7 +21,7 @@ pub(crate) enum Holder {
 }
 
 #[derive(Clone)]
-pub(crate) struct Slots(Arc<Shared>);
+pub(crate) struct ConcurrencyLimiter(Arc<Shared>);
 
 struct Shared {
     count: usize,
@@ -38,11 +38,11 @@ struct Taken {
 
 /// Dropping it frees the slot.
 pub(crate) struct Slot {
-    slots: Slots,
+    slots: ConcurrencyLimiter,
     holder: Holder,
 }
 
-impl Slots {
+impl ConcurrencyLimiter {
     pub(crate) fn new(count: usize, full_error: &'static str) -> Self {
         Self(Arc::new(Shared { count, full_error, taken: Mutex::default() }))
     }
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_holder_gets_at_most_a_quarter_of_the_slots() {
-        let slots = Slots::new(8, "all are taken");
+        let slots = ConcurrencyLimiter::new(8, "all are taken");
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
         let held = [slots.take(first), slots.take(first)];
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn if_all_slots_are_taken_only_requests_with_priority_get_one() {
-        let slots = Slots::new(1, "all are taken");
+        let slots = ConcurrencyLimiter::new(1, "all are taken");
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
         let held = slots.take(first);

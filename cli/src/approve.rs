@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
 
 use crate::{
-    CheckedList, OpenApprovalKey, Say, ServerClient, UserConfigFile, together::left_out_lines,
+    CheckedList, OpenApprovalKey, CliOutput, ServerClient, UserConfigFile, together::left_out_lines,
     wait_for,
 };
 
@@ -41,12 +41,12 @@ pub struct Approve {
 }
 
 impl Approve {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         wait_for(self.answer(say))
     }
 
     /// Answers the proposals. `--follow` is in [`follow`](crate::follow()).
-    pub async fn answer(&self, say: &mut Say<'_>) -> Result<()> {
+    pub async fn answer(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;
         let answer = if self.decline { Answer::Decline } else { Answer::Approve };
@@ -68,7 +68,7 @@ impl Approve {
     }
 
     /// Shows the text, and fails unless the person wants to sign it.
-    fn confirm(&self, text: &str, answer: Answer, say: &mut Say<'_>) -> Result<()> {
+    fn confirm(&self, text: &str, answer: Answer, say: &mut CliOutput<'_>) -> Result<()> {
         if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(answer)) }
     }
 }

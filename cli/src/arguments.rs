@@ -5,7 +5,7 @@ use clap::{Parser, Subcommand};
 use strongroom_secrets::LogOutput;
 
 use crate::{
-    Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest, Say,
+    Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest, CliOutput,
     SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, charter::CharterCommand,
     demo, explain_refusal, follow, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, resumption::LedgerCommand, wait_for,
@@ -65,7 +65,7 @@ enum Command {
 
 impl CliArguments {
     /// Runs the command. Its error is a message for the user.
-    pub fn run(self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
         if matches!(self.command, Command::Price(_) | Command::Approve(_)) {
             log_warnings();
         }
@@ -74,7 +74,7 @@ impl CliArguments {
 }
 
 impl Command {
-    fn run(self, say: &mut Say<'_>) -> Result<()> {
+    fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
             Self::Approve(approve) => approve.run(say),

@@ -11,13 +11,13 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{
-    Invitation, Program, SecretId, TokenText,
+    Invitation, ServiceKind, SecretId, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
 use strongroom_domain::{Digest, PersonId, charter::card_digits, policy::Label};
-use strongroom_secrets::{Existing, make_private_folder, read_new_passphrase, write_durably};
+use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase, write_durably};
 
-use crate::{Say, UserConfigFile, cant_write, parse_label};
+use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
 
 /// An approver's public data, in the file `NAME.card`.
 #[derive(Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub(crate) struct ApproverNew {
 }
 
 impl ApproverNew {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
             bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9 and -");
@@ -115,10 +115,10 @@ impl ApproverNew {
         // The token never leaves this computer except in requests. `charter sign` passes its hash on.
         let token_file = folder.join("token");
         let (token, _) = TokenText::generate();
-        write_durably(&token_file, token.expose().as_bytes(), Existing::Keep)?;
+        write_durably(&token_file, token.expose().as_bytes(), IfExists::Keep)?;
         let [invitation, _] = Invitation::pair();
         let secret = invitation.text();
-        write_durably(&folder.join("invitation"), secret.expose().as_bytes(), Existing::Keep)?;
+        write_durably(&folder.join("invitation"), secret.expose().as_bytes(), IfExists::Keep)?;
         let id = random_person();
         let settings = toml::to_string(&serde_json::json!({
             "server": self.server,
@@ -127,22 +127,22 @@ impl ApproverNew {
             "key_file": key_file,
             "passphrase_file": passphrase_file,
         }))?;
-        write_durably(config, settings.as_bytes(), Existing::Keep)?;
-        let invitation_sha256 = invitation.hash(Program::Custody);
+        write_durably(config, settings.as_bytes(), IfExists::Keep)?;
+        let invitation_sha256 = invitation.hash(ServiceKind::Custody);
         let card = ApproverCard { id, name: self.name.clone(), key, invitation_sha256 };
         let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": card }))?;
-        write_public(card_file, &json, Existing::Keep)?;
+        write_public(card_file, &json, IfExists::Keep)?;
         Ok(card)
     }
 }
 
 /// Writes 256 random bits in hex to a new file with mode 0600.
 pub fn write_random_secret(path: &Path) -> Result<()> {
-    Ok(write_durably(path, SecretId::generate().expose().as_bytes(), Existing::Keep)?)
+    Ok(write_durably(path, SecretId::generate().expose().as_bytes(), IfExists::Keep)?)
 }
 
 /// Writes a file that has no secret, and that other users must read.
-pub fn write_public(path: &Path, bytes: &[u8], existing: Existing) -> Result<()> {
+pub fn write_public(path: &Path, bytes: &[u8], existing: IfExists) -> Result<()> {
     write_durably(path, bytes, existing)?;
     fs::set_permissions(path, Permissions::from_mode(0o644))
         .map_err(|error| cant_write(path, error))

@@ -10,7 +10,7 @@ use std::{
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use strongroom_credentials::{TokenId, TokenParts};
+use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, Refusal, ErrorCode,
     approval_key::VoteEvidence,
@@ -18,10 +18,10 @@ use strongroom_domain::{
     policy::Label,
     statement,
 };
-use strongroom_secrets::{Existing, read_secret_text};
+use strongroom_secrets::{IfExists, read_secret_text};
 
 use crate::{
-    OpenApprovalKey, Say, UserConfigFile, cant_read,
+    OpenApprovalKey, CliOutput, UserConfigFile, cant_read,
     card::{approver_digits, write_public},
     read_json,
 };
@@ -81,7 +81,7 @@ struct SignedTokenHash {
 }
 
 impl CharterCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
             Self::Sign(sign) => sign.run(say),
@@ -110,7 +110,7 @@ impl DraftFile {
 }
 
 impl Sign {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let config = self.config.read()?;
         let person = config.person_id()?;
@@ -137,7 +137,7 @@ impl Sign {
         let name = draft.names.get(&person).filter(|name| name.is_id());
         let name = name.map_or_else(|| person.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
-        write_public(&out, &serde_json::to_vec_pretty(&file)?, Existing::Replace)?;
+        write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.text(&format!("\nWrote {}. Give it to whoever sets up the server.\n", out.display()))
     }
 }
@@ -174,7 +174,7 @@ impl SignatureFile {
         let entry = charter.people.iter().find(|entry| entry.id == person).filter(|entry| {
             entry.approval_key(&self.founding.key).is_some_and(|key| key.verify(&text, &evidence))
         });
-        let (Some(entry), Some(id)) = (entry, TokenId::parse(&token.id)) else {
+        let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
             let reason = format!("{person} has not signed this API token for this draft");
             return Err(Refusal::new(ErrorCode::CharterSignature, reason).into());
         };

@@ -14,7 +14,7 @@ use strongroom_domain::{KeyId, TransferId};
 use strongroom_secrets::terminal_size;
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
-use crate::{Say, UserConfigFile, cant_read, cant_write, read_json, visit::scan};
+use crate::{CliOutput, UserConfigFile, cant_read, cant_write, read_json, visit::scan};
 
 #[derive(Subcommand)]
 pub enum KeyProofCommand {
@@ -35,7 +35,7 @@ pub enum KeyProofCommand {
 }
 
 impl KeyProofCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Export { key, file } => {
                 let mut response = config.get(&format!("/keys/{key}/proof"))?;
@@ -89,7 +89,7 @@ pub enum PsbtCommand {
 }
 
 impl PsbtCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let (Self::Export { transfer, .. } | Self::Import { transfer, .. }) = self;
         let url_path = format!("/transactions/{transfer}/psbt");
         match self {

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_domain::{Bytes, charter::PeopleChange, proposal::Subject};
 
-use crate::{Say, UserConfigFile, read_json};
+use crate::{CliOutput, UserConfigFile, read_json};
 
 #[derive(Subcommand)]
 pub(crate) enum IdentityCommand {
@@ -29,7 +29,7 @@ struct PublicLogKeys {
 }
 
 impl IdentityCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let Self::Propose { file, user } = self;
         let PublicLogKeys { log_key, log_key_ml_dsa_44 } = read_json(file)?;
         let subject = Subject::People(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 });

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use serde_json::json;
-use strongroom_credentials::{Invitation, Program};
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_credentials::{Invitation, ServiceKind};
+use strongroom_secrets::{IfExists, write_durably};
 
-use crate::Say;
+use crate::CliOutput;
 
 #[derive(Args)]
 pub(crate) struct Invite {
@@ -21,13 +21,13 @@ pub(crate) struct Invite {
 }
 
 impl Invite {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let [custody, compliance] = Invitation::pair();
         let out = self.compliance_out.as_ref().map(|out| (out, &compliance));
         for (out, invitation) in out.into_iter().chain([(&self.out, &custody)]) {
             let line = zeroize::Zeroizing::new(format!("{}\n", invitation.text().expose()));
-            write_durably(out, line.as_bytes(), Existing::Keep)?;
+            write_durably(out, line.as_bytes(), IfExists::Keep)?;
         }
-        say.json(&json!({ "invitation_sha256": custody.hash(Program::Custody) }))
+        say.json(&json!({ "invitation_sha256": custody.hash(ServiceKind::Custody) }))
     }
 }

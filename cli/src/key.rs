@@ -8,7 +8,7 @@ use clap::Subcommand;
 use strongroom_domain::{Bytes, KeyId, SignerId, approval_key::ApprovalKey as EnrolledKey};
 use strongroom_secrets::read_new_passphrase;
 
-use crate::{KeyProofCommand, Say, UserConfigFile, token_key::TokenKey};
+use crate::{KeyProofCommand, CliOutput, UserConfigFile, token_key::HsmApprovalKey};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 
@@ -68,7 +68,7 @@ pub enum KeyCommand {
 }
 
 impl KeyCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         // A change names the signers that stop holding a key, and the one that starts to. A quorum must agree. The key
         // itself stays the same, and so do its addresses.
         let change = |key: &KeyId, body: Value| config.post(&format!("/keys/{key}/changes"), &body);
@@ -91,7 +91,7 @@ impl KeyCommand {
 
 pub enum OpenApprovalKey {
     File(Box<ApprovalKey>),
-    Token(Box<TokenKey>),
+    Token(Box<HsmApprovalKey>),
 }
 
 impl OpenApprovalKey {

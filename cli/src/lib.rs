@@ -65,7 +65,7 @@ pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
 pub use terminal::{
-    Say, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, read_text,
+    CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, read_text,
     run_main, wait_for,
 };
 pub use together::CheckedList;

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::{AccountId, Amount, WalletId};
 
-use crate::{Say, UserConfigFile};
+use crate::{CliOutput, UserConfigFile};
 
 /// Amounts are in satoshis.
 #[derive(Subcommand)]
@@ -54,7 +54,7 @@ pub enum LightningCommand {
 }
 
 impl LightningCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         // The server opens a channel if there is an amount, and closes one if there is none.
         let change_channel = |wallet: &WalletId, with: &str, amount: Amount, fee_cap: &Amount| {
             let request = json!({ "with": with, "amount": amount, "fee_cap": fee_cap });

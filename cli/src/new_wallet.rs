@@ -13,9 +13,9 @@ use strongroom_domain::{
     key::Protocol,
     policy::{Policy, parse_amount, places},
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
-use crate::{Say, ServerClient, UserConfigFile, cant_write, read_json};
+use crate::{CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
 
 /// The number of signers that hold a key, unless the caller names them. With a fourth as witness, any one can be away.
 const DEFAULT_HOLDERS: usize = 3;
@@ -43,14 +43,14 @@ struct ProposedKey {
 }
 
 impl WalletNew {
-    pub(crate) async fn create(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) async fn create(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let server = config.connect()?;
         let network = self.network;
         let file = config.path()?.with_extension(format!("new-{network}-wallet.json"));
         // An interruption before the file is written leaves a proposal that nobody is told to approve.
         if !file.exists() {
             let proposed = self.propose_key(&server).await?;
-            write_durably(&file, &serde_json::to_vec(&proposed)?, Existing::Keep)?;
+            write_durably(&file, &serde_json::to_vec(&proposed)?, IfExists::Keep)?;
         }
         let proposed: ProposedKey = read_json(&file)?;
         say.text(&ask_to_approve(proposed.proposal))?;
@@ -157,7 +157,7 @@ pub struct WalletPay {
 }
 
 impl WalletPay {
-    pub(crate) async fn ask(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) async fn ask(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
         let asset: Asset = field(&account, "/account/asset")?;

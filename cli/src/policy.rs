@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_domain::policy::{Groups, Label, Policy, lint, lint_observers};
 
 use crate::{
-    Say, UserConfigFile,
+    CliOutput, UserConfigFile,
     policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
     read_text, wait_for,
 };
@@ -26,7 +26,7 @@ pub(crate) enum PolicyCommand {
 }
 
 impl PolicyCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Lint(lint) => lint.run(say),
             Self::Test(test) => test.run(say),
@@ -57,7 +57,7 @@ fn parse_group(text: &str) -> Result<(Label, u8)> {
 }
 
 impl Lint {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let groups = invent_groups(self.groups.clone());
         print_findings(&read_policy(&self.policy, 1)?, &groups, None, say)
     }
@@ -68,7 +68,7 @@ pub fn print_findings(
     policy: &Policy,
     groups: &Groups,
     observers: Option<usize>,
-    say: &mut Say<'_>,
+    say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let mut findings = lint(policy, groups);
     findings.extend(lint_observers(policy, observers));
@@ -97,7 +97,7 @@ pub(crate) struct Test {
 }
 
 impl Test {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let default_file = || self.policy.with_extension("examples.toml");
         let examples = self.examples.clone().unwrap_or_else(default_file);
@@ -133,7 +133,7 @@ pub(crate) struct Propose {
 }
 
 impl Propose {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         // Finds a mistake in the file before anything is sent.
         read_policy(&self.policy, 1)?;
         let server_client = self.config.connect()?;

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::Digest;
 
-use crate::{Say, UserConfigFile};
+use crate::{CliOutput, UserConfigFile};
 
 #[derive(Subcommand)]
 pub enum ReservesRequest {
@@ -59,7 +59,7 @@ pub enum ReservesRequest {
 }
 
 impl ReservesRequest {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let answer = match self {
             Self::Open { config } => config.propose(&json!({ "prove-reserves": {} })),
             Self::Status { config } => config.get("/reserves"),

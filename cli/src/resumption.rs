@@ -9,9 +9,9 @@ use strongroom_domain::{
     charter::{Resumption, ResumptionSignature},
     statement,
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
-use crate::{Say, UserConfigFile, read_json};
+use crate::{CliOutput, UserConfigFile, read_json};
 
 #[derive(Subcommand)]
 pub(crate) enum LedgerCommand {
@@ -46,7 +46,7 @@ pub(crate) struct Sign {
 }
 
 impl ResumptionCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft, config } => {
                 say.text(&statement::resumption(&read_json(draft)?, config.read()?.person_id()?))
@@ -57,7 +57,7 @@ impl ResumptionCommand {
 }
 
 impl Sign {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let resumption: Resumption = read_json(&self.draft)?;
         let config = self.config.read()?;
         let person = config.person_id()?;
@@ -67,7 +67,7 @@ impl Sign {
             key: key.public().public().clone(),
             signature: key.sign(&statement::resumption(&resumption, person))?,
         };
-        write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, Existing::Keep)?;
+        write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
         say.text(&statement::resumption(&resumption, person))
     }
 }

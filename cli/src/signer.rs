@@ -7,7 +7,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use strongroom_domain::SignerId;
 
-use crate::{Say, UserConfigFile, cant_read, read_json};
+use crate::{CliOutput, UserConfigFile, cant_read, read_json};
 
 #[derive(Subcommand)]
 pub enum SignerCommand {
@@ -37,7 +37,7 @@ pub enum SignerCommand {
 }
 
 impl SignerCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         say.json(&match self {
             Self::Quarantine { signer, reason } => {
                 config.post(&format!("/signers/{signer}/quarantine"), &json!({"reason": reason}))?

@@ -22,9 +22,9 @@ use strongroom_secrets::{Memory, harden, terminal_size};
 const CONTINUATION: &str = "    | ";
 
 /// Writes answers to standard output. Logs go to standard error.
-pub struct Say<'a>(&'a mut dyn Write);
+pub struct CliOutput<'a>(&'a mut dyn Write);
 
-impl<'a> Say<'a> {
+impl<'a> CliOutput<'a> {
     pub fn to(out: &'a mut dyn Write) -> Self {
         Self(out)
     }
@@ -106,10 +106,10 @@ fn screens(message: &str, columns: u16, rows: u16) -> Vec<String> {
 }
 
 /// The `main` of a binary with commands: hardens the process, runs `command`, and prints its error after `binary`.
-pub fn run_main(binary: &str, command: impl FnOnce(&mut Say<'_>) -> Result<()>) -> ExitCode {
+pub fn run_main(binary: &str, command: impl FnOnce(&mut CliOutput<'_>) -> Result<()>) -> ExitCode {
     // Locks only secrets in memory. The caches are large, and not secret.
     harden(Memory::Secrets);
-    match command(&mut Say::to(&mut stdout())) {
+    match command(&mut CliOutput::to(&mut stdout())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // If standard error is closed too, nothing can be reported.
@@ -158,7 +158,7 @@ pub fn cant_write(path: &Path, reason: impl Display) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{Say, screens};
+    use super::{CliOutput, screens};
 
     #[test]
     fn a_wrapped_value_cannot_start_a_row() {
@@ -171,7 +171,7 @@ mod tests {
     fn a_long_message_is_signed_only_after_every_screen() {
         let confirm = |typed: &str, size| {
             let message = "line\n".repeat(50);
-            Say::to(&mut Vec::new())
+            CliOutput::to(&mut Vec::new())
                 .confirm_from(&mut typed.as_bytes(), size, &message, "approve")
                 .is_ok()
         };

@@ -27,7 +27,7 @@ use strongroom_secrets::{RefusedPin, SecretText};
 const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 
 /// A key in a token. Dropping it logs out.
-pub struct TokenKey {
+pub struct HsmApprovalKey {
     session: Session,
     private: ObjectHandle,
     public: EnrolledKey,
@@ -39,7 +39,7 @@ fn call_failed(call: &'static str) -> impl FnOnce(Error) -> anyhow::Error {
     move |error| anyhow!("the token failed at {call}: {error}")
 }
 
-impl TokenKey {
+impl HsmApprovalKey {
     /// Never tries a PIN that the token refused before, because a few more attempts lock the token.
     pub fn open(place: &Pkcs11KeyConfig, pin: &SecretText, refused: &RefusedPin) -> Result<Self> {
         let Pkcs11KeyConfig { token_label, key_label, .. } = place;
@@ -241,7 +241,7 @@ mod tests {
         module.finalize().unwrap();
     }
 
-    fn open(token: &str, key: &str, pin: &str) -> Result<TokenKey> {
+    fn open(token: &str, key: &str, pin: &str) -> Result<HsmApprovalKey> {
         let place = Pkcs11KeyConfig {
             module: MODULE.into(),
             token_label: token.to_owned(),
@@ -251,7 +251,7 @@ mod tests {
         let pin_file = tempfile::NamedTempFile::new().unwrap();
         fs::write(pin_file.path(), format!("{pin}\n")).unwrap();
         let pin = strongroom_secrets::read_secret_text(pin_file.path()).unwrap();
-        TokenKey::open(&place, &pin, &RefusedPin::new(record(), "approvers"))
+        HsmApprovalKey::open(&place, &pin, &RefusedPin::new(record(), "approvers"))
     }
 
     /// The file that remembers a refused PIN.
@@ -272,7 +272,7 @@ mod tests {
         module.finalize().unwrap();
     }
 
-    fn signs(key: &TokenKey) {
+    fn signs(key: &HsmApprovalKey) {
         let signature = key.sign(TEXT).unwrap();
         let evidence = VoteEvidence::Signature { signature };
         assert!(key.public().verify(TEXT, &evidence));

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use strongroom_domain::PersonId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
-use crate::{OpenApprovalKey, ServerClient, cant_read, token_key::TokenKey, wait_for};
+use crate::{OpenApprovalKey, ServerClient, cant_read, token_key::HsmApprovalKey, wait_for};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 
@@ -161,10 +161,10 @@ impl UserConfig {
 }
 
 impl Pkcs11KeyConfig {
-    fn open(&self) -> Result<TokenKey> {
+    fn open(&self) -> Result<HsmApprovalKey> {
         // Most tokens lock after a few wrong PINs, so a refused one isn't sent again.
         let refused = RefusedPin::new(RefusedPin::default_file(&self.pin_file), &self.token_label);
-        TokenKey::open(self, &read_secret_text(&self.pin_file)?, &refused)
+        HsmApprovalKey::open(self, &read_secret_text(&self.pin_file)?, &refused)
     }
 }
 

@@ -24,7 +24,7 @@ use strongroom_transport::{
     codes::{Content, Scan, check_size, show, until_enter},
 };
 
-use crate::{Say, UserConfigFile, cant_write, new_wallet::field, wait_for};
+use crate::{CliOutput, UserConfigFile, cant_write, new_wallet::field, wait_for};
 
 /// A line on the medium ends once it has this many entries or bytes. A signer reads lines of up to 16 MiB.
 const MAX_BATCH_ENTRIES: usize = 512;
@@ -59,7 +59,7 @@ pub struct VisitExport {
 }
 
 impl VisitCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Export(export) => export.run(config, say),
             Self::Import => {
@@ -86,7 +86,7 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 }
 
 impl VisitExport {
-    fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let Some(folder) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
             let mut data = Vec::new();

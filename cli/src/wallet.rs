@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Amount, SignerId, WalletId};
 
 use crate::{
-    Say, ServerClient, UserConfigFile,
+    CliOutput, ServerClient, UserConfigFile,
     new_wallet::{WalletNew, WalletPay, field},
     read_json, wait_for,
 };
@@ -64,7 +64,7 @@ pub struct RotateAll {
 }
 
 impl WalletCommand {
-    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::New(wallet) => wait_for(wallet.create(config, say)),
             Self::Pay(payment) => wait_for(payment.ask(config, say)),
@@ -78,7 +78,7 @@ impl WalletCommand {
 }
 
 impl RotateAll {
-    async fn ask(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+    async fn ask(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let planned: Vec<WalletRotate> = read_json(&self.plan)?;
         let planned: BTreeMap<_, _> =
             planned.into_iter().map(|rotation| (rotation.wallet, rotation)).collect();

@@ -34,7 +34,7 @@ use chacha20poly1305::{
     aead::{Aead, Payload},
 };
 use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
-use strongroom_secrets::{Existing, KeySource, Sealer, Secret};
+use strongroom_secrets::{IfExists, KeySource, Sealer, Secret};
 use strongroom_vault::{Vault, VaultConfig};
 use vault::TestVault;
 
@@ -153,7 +153,7 @@ fn opening(source: &KeySource, times: u32) -> Duration {
     let home = tempfile::tempdir().unwrap();
     let sealer = Sealer::create_under(home.path(), source).unwrap();
     let path = home.path().join("share");
-    sealer.seal_file(&path, "share", &SHARE, Existing::Keep).unwrap();
+    sealer.seal_file(&path, "share", &SHARE, IfExists::Keep).unwrap();
     best(times, || {
         sealer.open_file(&path, "share").unwrap();
     })

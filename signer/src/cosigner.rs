@@ -15,7 +15,7 @@ use strongroom_chains::{
     spend_proof,
 };
 use strongroom_domain::Branch;
-use strongroom_secrets::{Existing, Sealer, Secret};
+use strongroom_secrets::{IfExists, Sealer, Secret};
 use thiserror::Error;
 use zeroize::Zeroize as _;
 
@@ -72,7 +72,7 @@ impl Cosigner {
         if !path.exists() {
             let random_seed = Secret::random(SEED_BYTES);
             let seed = offline_seed.unwrap_or(&random_seed);
-            sealer.seal_file(&path, &context(name), seed.expose(), Existing::Keep)?;
+            sealer.seal_file(&path, &context(name), seed.expose(), IfExists::Keep)?;
         }
         Self::load(sealer, directory, name)
     }

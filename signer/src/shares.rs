@@ -7,7 +7,7 @@ use std::{
 };
 
 use strongroom_domain::key::Protocol;
-use strongroom_secrets::{Existing, SealError, Sealer, Secret};
+use strongroom_secrets::{IfExists, SealError, Sealer, Secret};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -57,7 +57,7 @@ impl ShareName {
         let bytes =
             share.to_bytes().map_err(|_any| ShareError::Malformed { path: path.clone() })?;
         let context = self.context(protocol);
-        Ok(sealer.seal_file(&path, &context, bytes.expose(), Existing::Keep)?)
+        Ok(sealer.seal_file(&path, &context, bytes.expose(), IfExists::Keep)?)
     }
 
     /// Writes a scalar that was restored from officers' pieces. Its file has the name of the lost share, but
@@ -73,7 +73,7 @@ impl ShareName {
         scalar: &Secret,
     ) -> Result<(), SealError> {
         let context = self.restored_context();
-        sealer.seal_file(&self.path(directory), &context, scalar.expose(), Existing::Keep)
+        sealer.seal_file(&self.path(directory), &context, scalar.expose(), IfExists::Keep)
     }
 
     /// Whether the file contains only a restored scalar.

@@ -49,7 +49,7 @@ use strongroom_signer::{
     visit::medium,
 };
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
-use strongroom_transport::codes::{Codes, Content};
+use strongroom_transport::codes::{AnimatedQr, Content};
 use uuid::Uuid;
 
 /// All keys and ids of the written logs come from it.
@@ -302,7 +302,7 @@ fn visit(export: &Path) {
 
 /// Says how many QR codes have this data.
 fn codes(data: &[u8]) -> String {
-    match Codes::of(Content::Ours, data) {
+    match AnimatedQr::of(Content::Ours, data) {
         Ok(mut codes) => {
             // Such as `UR:X-STRONGROOM/1-9/…`.
             let text = codes.next_text().unwrap();

@@ -7,21 +7,21 @@ use strongroom_domain::{PersonId, Timestamp, charter::Role};
 use strongroom_service::state::StateError;
 use uuid::Uuid;
 
-use super::{Bounds, Credentials, Grant, IDLE_S, MAX_S, Method, People, Tokens, allows, network};
+use super::{ApiTokenScope, Credentials, Grant, IDLE_S, MAX_S, Method, People, ApiTokens, allows, network};
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 const PERSON: PersonId = PersonId(Uuid::from_u128(1));
 
 fn grant() -> Grant {
     let roles = BTreeSet::from([Role::Initiator, Role::Auditor]);
-    Grant { person: PERSON, roles, bounds: Bounds::default() }
+    Grant { person: PERSON, roles, bounds: ApiTokenScope::default() }
 }
 
 #[tokio::test]
 async fn a_token_has_its_persons_roles_until_it_is_revoked() {
     let folder = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(folder.path()).await;
-    let tokens = Tokens(state);
+    let tokens = ApiTokens(state);
     let (text, id) = tokens.issue(grant(), NOW).await.unwrap();
     let presented = TokenParts::read(text.expose()).unwrap();
     assert_eq!(tokens.find(&presented).await.unwrap(), Some(grant()));

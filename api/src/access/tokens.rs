@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use strongroom_credentials::{TokenId, TokenParts, TokenText};
+use strongroom_credentials::{ApiTokenId, TokenParts, TokenText};
 use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, charter::Role};
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::Change;
@@ -21,12 +21,12 @@ pub struct Grant {
     /// The roles with which the token was issued. The charter may have taken some away since.
     pub roles: BTreeSet<Role>,
     #[serde(flatten)]
-    pub bounds: Bounds,
+    pub bounds: ApiTokenScope,
 }
 
 /// The limits of a token.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Bounds {
+pub struct ApiTokenScope {
     /// The only clients whose data the token can reach. `None`: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<BTreeSet<ClientId>>,
@@ -36,7 +36,7 @@ pub struct Bounds {
     pub expires_at: Option<Timestamp>,
 }
 
-impl Bounds {
+impl ApiTokenScope {
     /// Whether the token's lifetime is over.
     pub fn has_expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|expires_at| expires_at <= now)
@@ -68,7 +68,7 @@ struct StoredToken {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum TokenError {
+pub enum ApiTokenError {
     #[error(transparent)]
     State(#[from] StateError),
     /// Refused.
@@ -81,17 +81,17 @@ pub enum TokenError {
 
 /// All tokens. Clones share them.
 #[derive(Clone)]
-pub struct Tokens(pub ServerState);
+pub struct ApiTokens(pub ServerState);
 
-impl Tokens {
+impl ApiTokens {
     /// The token's text can't be read again.
     pub async fn issue(
         &self,
         grant: Grant,
         now: Timestamp,
-    ) -> Result<(TokenText, TokenId), TokenError> {
+    ) -> Result<(TokenText, ApiTokenId), ApiTokenError> {
         if grant.roles.is_empty() {
-            return Err(TokenError::NoRole);
+            return Err(ApiTokenError::NoRole);
         }
         let (text, parts) = TokenText::generate();
         let record = TokenRecord { grant, issued_at: now, revoked_at: None };
@@ -113,9 +113,9 @@ impl Tokens {
         Ok(())
     }
 
-    pub async fn revoke(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
-        let unknown = || TokenError::Unknown(id.to_owned());
-        let key = key(&TokenId::parse(id).ok_or_else(unknown)?);
+    pub async fn revoke(&self, id: &str, now: Timestamp) -> Result<(), ApiTokenError> {
+        let unknown = || ApiTokenError::Unknown(id.to_owned());
+        let key = key(&ApiTokenId::parse(id).ok_or_else(unknown)?);
         loop {
             let loaded = self.0.get::<StoredToken>(&key).await?.ok_or_else(unknown)?;
             let revoked = self.revoked(&loaded, now)?.ok_or_else(unknown)?;
@@ -172,7 +172,7 @@ impl Tokens {
     }
 }
 
-fn key(id: &TokenId) -> String {
+fn key(id: &ApiTokenId) -> String {
     format!("{PREFIX}{id}")
 }
 

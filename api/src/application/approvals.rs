@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     access::People,
-    authorisation::{Load, NAME_READERS, Permission},
+    authorisation::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
     names::{self, Names},
 };
@@ -44,7 +44,7 @@ fn about_proposals() -> Vec<Operation> {
             },
         )
         .says("Returns a proposal, and the text that a person signs to answer it.", "")
-        .under_load(Load::BeforeOthers)
+        .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
         post("answer-proposal", "/api/v1/approvals/{proposal}", Application::answer_proposal)
             .says(
@@ -54,7 +54,7 @@ fn about_proposals() -> Vec<Operation> {
             )
             // It needs no step-up, because the answer is signed with an approval key.
             .roles(&[Role::Approver])
-            .under_load(Load::BeforeOthers),
+            .under_load(LoadShedding::BeforeOthers),
         post_without_body(
             "cancel-proposal",
             "/api/v1/approvals/{proposal}/cancel",
@@ -115,7 +115,7 @@ fn about_people_and_policies() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused)
+            .under_load(LoadShedding::NeverRefused)
             .body_up_to(MAX_POLICY_BYTES),
         post_without_body(
             "veto-proposal",
@@ -128,7 +128,7 @@ fn about_people_and_policies() -> Vec<Operation> {
         )
         .roles(&[Role::Officer])
         .step_up()
-        .under_load(Load::NeverRefused),
+        .under_load(LoadShedding::NeverRefused),
     ]
 }
 

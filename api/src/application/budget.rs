@@ -5,7 +5,7 @@ use std::{num::NonZeroU32, time::Duration};
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use serde::Serialize;
-use strongroom_credentials::TokenId;
+use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{Command, PersonId, proposal::Subject};
 
 use super::{Caller, Failure};
@@ -29,7 +29,7 @@ struct Budget {
     setting: &'static str,
     /// Each token counts by itself, so that a stolen one doesn't stop its person's others. So do freezes (`true`),
     /// because an officer must be able to stop payments after anything else.
-    callers: DefaultKeyedRateLimiter<(PersonId, Option<TokenId>, bool)>,
+    callers: DefaultKeyedRateLimiter<(PersonId, Option<ApiTokenId>, bool)>,
 }
 
 impl Budgets {

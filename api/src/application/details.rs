@@ -40,12 +40,12 @@ pub enum Detail {
     /// The log's entries in the streams that the function returns.
     Entries(fn(&Row) -> Vec<String>),
     /// An added field that is returned beside the row instead of in it.
-    Added(&'static Added),
+    Added(&'static ComputedField),
 }
 
 /// A field that no report has, because it doesn't follow from the log alone. It also depends on the server's
 /// work at the moment, on its configuration, or on the time.
-pub struct Added {
+pub struct ComputedField {
     pub column: Column,
     pub read: fn(&Application, &Row) -> Result<Value, QueryError>,
 }
@@ -59,7 +59,7 @@ pub fn key_column(report: &Projection) -> &'static str {
 }
 
 /// The added fields of each report.
-static ADDED: &[(&Projection, &[Added])] = &[
+static ADDED: &[(&Projection, &[ComputedField])] = &[
     (
         &TRANSFERS,
         &[
@@ -81,7 +81,7 @@ static ADDED: &[(&Projection, &[Added])] = &[
     (&POSTINGS, &[RECEIPT]),
 ];
 
-const RECEIPT: Added = Added {
+const RECEIPT: ComputedField = ComputedField {
     column: Column::text(
         "receipt",
         "/api/v1/postings/1200/receipt?event=3",
@@ -93,7 +93,7 @@ const RECEIPT: Added = Added {
     },
 };
 
-const WALLET_WAITING: Added = Added {
+const WALLET_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "moves that are not over",
@@ -104,7 +104,7 @@ const WALLET_WAITING: Added = Added {
     read: |application, row| waiting(application, &[Moves::NAME], row, "wallet"),
 };
 
-const LEFT_BEHIND: Added = Added {
+const LEFT_BEHIND: ComputedField = ComputedField {
     column: Column::json(
         "left_behind",
         r#"{"litecoin-regtest/ltc":"1200"}"#,
@@ -130,7 +130,7 @@ fn left_behind(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
     Some(amounts.filter(|(_, amount)| !amount.is_zero()).collect())
 }
 
-const FULL_PATH: Added = Added {
+const FULL_PATH: ComputedField = ComputedField {
     column: Column::text(
         "full_path",
         "m/0/7 of key 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
@@ -148,7 +148,7 @@ const FULL_PATH: Added = Added {
     },
 };
 
-const KEY_WAITING: Added = Added {
+const KEY_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "signer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f is offline",
@@ -158,12 +158,12 @@ const KEY_WAITING: Added = Added {
     read: |application, row| waiting(application, &[Ceremonies::NAME, Proofs::NAME], row, "key"),
 };
 
-const NOT_BACKED_UP: Added = Added {
+const NOT_BACKED_UP: ComputedField = ComputedField {
     column: Column::ids("not_backed_up", "The signers whose share of the key has no backup."),
     read: |_, row| Ok(not_backed_up(row)),
 };
 
-const DRILL_DUE_AT: Added = Added {
+const DRILL_DUE_AT: ComputedField = ComputedField {
     column: Column::time(
         "drill_due_at",
         "Until when officers should test again that their pieces restore the share.",
@@ -171,7 +171,7 @@ const DRILL_DUE_AT: Added = Added {
     read: |_, row| Ok(json!(drill_due_at(last_drill(row)?))),
 };
 
-const DRILL_OVERDUE: Added = Added {
+const DRILL_OVERDUE: ComputedField = ComputedField {
     column: Column::boolean("drill_overdue", "Whether this test is overdue."),
     read: |application, row| {
         let is_late = drill_due_at(last_drill(row)?) < application.bus().now();
@@ -179,7 +179,7 @@ const DRILL_OVERDUE: Added = Added {
     },
 };
 
-const UNUSABLE_KEYS: Added = Added {
+const UNUSABLE_KEYS: ComputedField = ComputedField {
     column: Column::objects(
         "unusable",
         UNUSABLE_KEY_COLUMNS,
@@ -194,7 +194,7 @@ const UNUSABLE_KEYS: Added = Added {
     },
 };
 
-const ENTRIES_BEHIND: Added = Added {
+const ENTRIES_BEHIND: ComputedField = ComputedField {
     column: Column::integer(
         "behind",
         "How many entries of the log the signer hasn't verified yet. Empty if it isn't connected.",
@@ -208,7 +208,7 @@ const ENTRIES_BEHIND: Added = Added {
     },
 };
 
-const RESERVES_WAITING: Added = Added {
+const RESERVES_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "wallets are being compared with litecoin-regtest",
@@ -223,7 +223,7 @@ const RESERVES_WAITING: Added = Added {
     },
 };
 
-const UNPROVEN_WALLETS: Added = Added {
+const UNPROVEN_WALLETS: ComputedField = ComputedField {
     column: Column::integer(
         "unproven",
         "While the proof isn't sealed: how many wallets have keys that haven't signed.",
@@ -241,7 +241,7 @@ fn read_open_epoch<T>(application: &Application, row: &Row, read: fn(&Epoch) -> 
     })
 }
 
-const TRANSFER_CONFIRMATIONS: Added = Added {
+const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
     column: Column::integer(
         "confirmations_so_far",
         "While the transaction is in a block, but not final: how many blocks have confirmed it.",
@@ -262,7 +262,7 @@ const TRANSFER_CONFIRMATIONS: Added = Added {
     },
 };
 
-const DEPOSIT_WAITING: Added = Added {
+const DEPOSIT_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "required checks wait for the client (ownership)",
@@ -272,7 +272,7 @@ const DEPOSIT_WAITING: Added = Added {
     read: |application, row| waiting(application, &[Clearances::NAME], row, "deposit"),
 };
 
-const DEPOSIT_CONFIRMATIONS: Added = Added {
+const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
     column: Column::integer(
         "confirmations_so_far",
         "While the deposit waits for more blocks: how many have confirmed it. Empty if no node responds.",
@@ -288,7 +288,7 @@ const DEPOSIT_CONFIRMATIONS: Added = Added {
     },
 };
 
-const CONFIRMATIONS_NEEDED: Added = Added {
+const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
     column: Column::integer(
         "confirmations_needed",
         "How many blocks must confirm it, according to the policy in force.",
@@ -298,7 +298,7 @@ const CONFIRMATIONS_NEEDED: Added = Added {
 };
 
 /// Computed from `confirmations_so_far` and `confirmations_needed`, so a report must have it after them.
-const FINAL_IN: Added = Added {
+const FINAL_IN: ComputedField = ComputedField {
     column: Column::integer(
         "final_in_s",
         "While it waits for more blocks: about how many seconds until there are enough, at the network's usual \
@@ -314,7 +314,7 @@ const FINAL_IN: Added = Added {
     },
 };
 
-const EFFECT: Added = Added {
+const EFFECT: ComputedField = ComputedField {
     column: Column::object(
         "effect",
         EFFECT_COLUMNS,
@@ -415,7 +415,7 @@ fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u
     }))
 }
 
-const TRANSFER_WAITING: Added = Added {
+const TRANSFER_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "a signer is offline",
@@ -427,7 +427,7 @@ const TRANSFER_WAITING: Added = Added {
     },
 };
 
-const ALLOWANCE_WAITING: Added = Added {
+const ALLOWANCE_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "allowance_waiting",
         "the revocation",
@@ -437,7 +437,7 @@ const ALLOWANCE_WAITING: Added = Added {
     read: |application, row| waiting(application, &[Allowances::NAME], row, "transaction"),
 };
 
-pub const COSIGNERS: Added = Added {
+pub const COSIGNERS: ComputedField = ComputedField {
     column: Column::objects(
         "cosigners",
         COSIGNER_COLUMNS,
@@ -462,7 +462,7 @@ const UNUSABLE_KEY_COLUMNS: &[Column] = &[
     Column::text("reason", "the token doesn't answer", "What the signer said."),
 ];
 
-pub(super) fn added_to(report: &Projection) -> &'static [Added] {
+pub(super) fn added_to(report: &Projection) -> &'static [ComputedField] {
     ADDED.iter().find(|(extended, _)| extended.name == report.name).map_or(&[], |(_, added)| added)
 }
 

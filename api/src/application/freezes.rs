@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{Application, Call, Caller, Failure, Operation, operation::post, views};
-use crate::authorisation::Load;
+use crate::authorisation::LoadShedding;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -32,7 +32,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused)
+            .under_load(LoadShedding::NeverRefused)
             .status(201),
         post("stop-transfer", "/api/v1/transactions/{id}/stop", Application::stop_transfer)
             .says(
@@ -41,7 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused),
+            .under_load(LoadShedding::NeverRefused),
         post("quarantine-key", "/api/v1/keys/{id}/quarantine", Application::quarantine_key)
             .says(
                 "Quarantines a key: no signer uses it any more.",
@@ -49,7 +49,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused),
+            .under_load(LoadShedding::NeverRefused),
     ]
 }
 

@@ -11,7 +11,7 @@ use strongroom_domain::{
 };
 
 use super::{Application, Operation, operation::get, views};
-use crate::authorisation::{Load, OPERATORS};
+use crate::authorisation::{LoadShedding, OPERATORS};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -24,7 +24,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "If there is nothing, withdrawals work.",
         )
         .roles(OPERATORS)
-        .under_load(Load::BeforeOthers)
+        .under_load(LoadShedding::BeforeOthers)
         .list_of::<views::Interruption>(),
     ]
 }

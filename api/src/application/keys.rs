@@ -36,7 +36,7 @@ use super::{
     operation::{get, post},
     views,
 };
-use crate::authorisation::Load;
+use crate::authorisation::LoadShedding;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -99,7 +99,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Officer])
         .step_up()
-        .under_load(Load::NeverRefused),
+        .under_load(LoadShedding::NeverRefused),
     ]
 }
 

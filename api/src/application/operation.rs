@@ -15,7 +15,7 @@ use utoipa::{
 };
 
 use super::{Application, Caller, Failure, IdempotentRequest};
-use crate::authorisation::{Load, Permission, READERS};
+use crate::authorisation::{LoadShedding, Permission, READERS};
 
 /// What a caller sends. `T` is the body, or the query of an operation that only reads.
 pub struct Call<T = ()> {
@@ -256,7 +256,7 @@ impl Operation {
         Self { permission: self.permission.of_one_client(), ..self }
     }
 
-    pub(super) fn under_load(self, load: Load) -> Self {
+    pub(super) fn under_load(self, load: LoadShedding) -> Self {
         Self { permission: self.permission.under_load(load), ..self }
     }
 

@@ -19,7 +19,7 @@ use super::{
     operation::{get_with_query, post},
     views,
 };
-use crate::authorisation::Load;
+use crate::authorisation::LoadShedding;
 
 const _: () = assert!(MAX_TOGETHER == 100, "the descriptions in this file contain this number");
 
@@ -40,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "Proposals that the caller can't approve now are left out.",
         )
         .roles(&[Role::Approver])
-        .under_load(Load::BeforeOthers)
+        .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/together"]),
         post("approve-together", path, Application::approve_together)
             .says(
@@ -52,7 +52,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             // It needs no step-up, because it is signed with an approval key.
             .roles(&[Role::Approver])
-            .under_load(Load::BeforeOthers),
+            .under_load(LoadShedding::BeforeOthers),
     ]
 }
 

@@ -26,7 +26,7 @@ use super::{
     operation::{post, post_without_body},
     views,
 };
-use crate::authorisation::{Load, Permission, READERS};
+use crate::authorisation::{LoadShedding, Permission, READERS};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -93,7 +93,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Initiator])
         .of_one_client()
-        .under_load(Load::NeverRefused),
+        .under_load(LoadShedding::NeverRefused),
     ]
 }
 

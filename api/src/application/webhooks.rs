@@ -11,7 +11,7 @@ use super::{
     operation::{get, get_with_query},
     views,
 };
-use crate::authorisation::{Load, OPERATORS};
+use crate::authorisation::{LoadShedding, OPERATORS};
 
 /// Everybody who may look over webhooks. Only administrators can send a message again.
 const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administrator];
@@ -26,7 +26,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .says("Returns everything that only a person can resolve, oldest first.", "")
         .roles(OPERATORS)
-        .under_load(Load::BeforeOthers)
+        .under_load(LoadShedding::BeforeOthers)
         .pages(&["/security"])
         .list_of::<views::Alarm>(),
         get(

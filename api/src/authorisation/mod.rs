@@ -90,7 +90,7 @@ enum Who {
 
 /// What happens to an operation while the server has too much to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Load {
+pub enum LoadShedding {
     /// It is refused, so the caller must wait and try again.
     MayBeRefused,
     /// It is refused only if this caller has too many open requests. For what people need to stop and to approve
@@ -108,7 +108,7 @@ pub struct Permission {
     changes: bool,
     needs_step_up: bool,
     concerns_one_client: bool,
-    pub load: Load,
+    pub load: LoadShedding,
 }
 
 impl Permission {
@@ -118,7 +118,7 @@ impl Permission {
             changes: false,
             needs_step_up: false,
             concerns_one_client: false,
-            load: Load::MayBeRefused,
+            load: LoadShedding::MayBeRefused,
         }
     }
 
@@ -163,7 +163,7 @@ impl Permission {
     }
 
     #[must_use]
-    pub const fn under_load(self, load: Load) -> Self {
+    pub const fn under_load(self, load: LoadShedding) -> Self {
         Self { load, ..self }
     }
 
@@ -259,8 +259,8 @@ impl Authorisation {
     }
 
     /// Returns what happens to the operation while the server has too much to do.
-    pub fn load(&self, operation: &str) -> Load {
-        self.permissions.get(operation).map_or(Load::MayBeRefused, |permission| permission.load)
+    pub fn load(&self, operation: &str) -> LoadShedding {
+        self.permissions.get(operation).map_or(LoadShedding::MayBeRefused, |permission| permission.load)
     }
 }
 

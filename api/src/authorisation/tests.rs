@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use strongroom_credentials::TokenId;
+use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
 use uuid::Uuid;
 
@@ -41,7 +41,7 @@ fn caller(via: Credential, roles: impl IntoIterator<Item = Role>) -> Caller {
 }
 
 fn token() -> Credential {
-    Credential::Token(TokenId::parse("0011223344556677").unwrap())
+    Credential::Token(ApiTokenId::parse("0011223344556677").unwrap())
 }
 
 fn session(stepped_up_at: Option<Timestamp>) -> Credential {

@@ -29,7 +29,7 @@ use crate::{
     failure::Failure,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
-    slots::{Holder, Slots},
+    slots::{Holder, ConcurrencyLimiter},
 };
 
 /// What both routes of GraphQL need.
@@ -39,9 +39,9 @@ pub struct Graph {
     sign_in: Arc<SignIn>,
     rates: Arc<RateLimits>,
     /// Subscriptions of callers.
-    slots: Slots,
+    slots: ConcurrencyLimiter,
     /// Connections that have sent no token yet. They take no place from callers.
-    strangers: Slots,
+    strangers: ConcurrencyLimiter,
 }
 
 /// The most connections that have sent no token yet.
@@ -60,8 +60,8 @@ pub fn graph(shared: &Shared, limits: &Limits, router: &Router) -> Result<Graph,
         .extension(breadth)
         .finish()?;
     let full = "too many subscriptions are open";
-    let slots = Slots::new(limits.subscriptions, full);
-    let strangers = Slots::new(STRANGERS, full);
+    let slots = ConcurrencyLimiter::new(limits.subscriptions, full);
+    let strangers = ConcurrencyLimiter::new(STRANGERS, full);
     let sign_in = Arc::clone(&shared.sign_in);
     let rates = Arc::clone(&shared.rates);
     Ok(Graph { schema, sign_in, rates, slots, strangers })

@@ -17,11 +17,11 @@ use strongroom_domain::{Digest, PersonId};
 use super::Problem;
 use crate::{
     access::network_of,
-    authorisation::Load,
+    authorisation::LoadShedding,
     caller::Caller,
     config::Limits,
     failure::Failure,
-    slots::{Holder, Slot, Slots},
+    slots::{Holder, Slot, ConcurrencyLimiter},
 };
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.
@@ -35,7 +35,7 @@ pub struct RateLimits {
     strangers: DefaultKeyedRateLimiter<IpNet>,
     /// By TLS key.
     institutions: DefaultKeyedRateLimiter<Digest>,
-    under_way: Slots,
+    under_way: ConcurrencyLimiter,
 }
 
 impl RateLimits {
@@ -45,7 +45,7 @@ impl RateLimits {
             callers: RateLimiter::keyed(Quota::per_second(limits.requests_per_second)),
             strangers: RateLimiter::keyed(Quota::per_minute(limits.failures_per_minute)),
             institutions: RateLimiter::keyed(Quota::per_minute(MESSAGES)),
-            under_way: Slots::new(limits.in_flight, full),
+            under_way: ConcurrencyLimiter::new(limits.in_flight, full),
         }
     }
 
@@ -71,7 +71,7 @@ impl RateLimits {
     }
 
     /// `None`: the operation is served under any load.
-    pub(super) fn admit(&self, load: Load, caller: &Caller) -> Result<Option<Slot>, Failure> {
+    pub(super) fn admit(&self, load: LoadShedding, caller: &Caller) -> Result<Option<Slot>, Failure> {
         let slot = self.slot(load, Holder::Caller(caller.person))?;
         if slot.is_some() {
             self.take(caller)?;
@@ -80,11 +80,11 @@ impl RateLimits {
     }
 
     /// `None`: the operation is served under any load.
-    pub(super) fn slot(&self, load: Load, holder: Holder) -> Result<Option<Slot>, Failure> {
+    pub(super) fn slot(&self, load: LoadShedding, holder: Holder) -> Result<Option<Slot>, Failure> {
         match load {
-            Load::NeverRefused => Ok(None),
-            Load::BeforeOthers => self.under_way.take_with_priority(holder).map(Some),
-            Load::MayBeRefused => self.under_way.take(holder).map(Some),
+            LoadShedding::NeverRefused => Ok(None),
+            LoadShedding::BeforeOthers => self.under_way.take_with_priority(holder).map(Some),
+            LoadShedding::MayBeRefused => self.under_way.take(holder).map(Some),
         }
     }
 }

@@ -97,12 +97,12 @@ impl Shared {
 
 /// What signing in needs. The compliance server has it, too.
 #[derive(Clone)]
-pub struct Entrance {
+pub struct SignInState {
     pub sign_in: Arc<SignIn>,
     pub rates: Arc<RateLimits>,
 }
 
-impl FromRef<Shared> for Entrance {
+impl FromRef<Shared> for SignInState {
     fn from_ref(shared: &Shared) -> Self {
         Self { sign_in: Arc::clone(&shared.sign_in), rates: Arc::clone(&shared.rates) }
     }

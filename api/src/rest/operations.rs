@@ -11,7 +11,7 @@ use strongroom_domain::charter::Role;
 
 use crate::{
     application::{self, OPERATIONS},
-    authorisation::{Load, Permission, READERS},
+    authorisation::{LoadShedding, Permission, READERS},
     reports::ENDPOINTS,
 };
 
@@ -69,12 +69,12 @@ type Other = (&'static str, Permission, &'static [(&'static str, &'static str)])
 /// The operations that aren't rows of [`OPERATIONS`].
 static OTHERS: &[Other] = &[
     // These say nothing about custody: checkpoints and tiles are only hashes.
-    ("read-health", ANYBODY.under_load(Load::NeverRefused), &[("GET", "/healthz")]),
+    ("read-health", ANYBODY.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
     ("read-readiness", ANYBODY, &[("GET", "/readyz")]),
     ("read-openapi", ANYBODY, &[("GET", "/api/v1/openapi.json")]),
     (
         "open-page",
-        ANYBODY.under_load(Load::BeforeOthers),
+        ANYBODY.under_load(LoadShedding::BeforeOthers),
         &[("GET", "/sign-in"), ("GET", "/enrol"), ("GET", "/static/{name}")],
     ),
     // It answers nothing before `connection_init` brings a token.
@@ -84,7 +84,7 @@ static OTHERS: &[Other] = &[
     // The caller isn't known yet.
     (
         "sign-in",
-        ANYBODY.under_load(Load::BeforeOthers),
+        ANYBODY.under_load(LoadShedding::BeforeOthers),
         &[
             ("POST", "/api/v1/sign-in/passkey"),
             ("POST", "/api/v1/sign-in/passkey/finish"),
@@ -94,11 +94,11 @@ static OTHERS: &[Other] = &[
     ),
     // A person's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up, because somebody
     // who signed in with a recovery code has no passkey yet, and `sign_in/enrolment.rs` the invitation.
-    ("read-session", SESSION.under_load(Load::BeforeOthers), &[("GET", "/api/v1/session")]),
+    ("read-session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
     ("end-session", SESSION, &[("DELETE", "/api/v1/session")]),
     (
         "step-up",
-        SESSION.under_load(Load::BeforeOthers),
+        SESSION.under_load(LoadShedding::BeforeOthers),
         &[("POST", "/api/v1/session/step-up"), ("POST", "/api/v1/session/step-up/finish")],
     ),
     ("read-sessions", SESSION, &[("GET", "/api/v1/sessions")]),
@@ -157,8 +157,8 @@ static OTHERS: &[Other] = &[
         &[("GET", "/withdrawals"), ("GET", "/destinations")],
     ),
     ("read-transfer", READER.of_one_client(), &[("GET", "/withdrawals/{id}")]),
-    ("read-proposals", READER.under_load(Load::BeforeOthers), &[("GET", "/approvals")]),
-    ("read-queue", READER.under_load(Load::BeforeOthers), &[("GET", "/queue")]),
+    ("read-proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
+    ("read-queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
     ("read-refusals", READER, &[]),
     ("read-freezes", READER, &[]),
     (

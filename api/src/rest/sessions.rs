@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
-use super::{Entrance, Problem, json};
+use super::{SignInState, Problem, json};
 use crate::{
     access::{IDLE_S, MAX_S, Session, SignedIn},
     failure::Failure,
@@ -23,7 +23,7 @@ use crate::{
 pub fn signing_in<S>() -> OpenApiRouter<S>
 where
     S: Clone + Send + Sync + 'static,
-    Entrance: FromRef<S>,
+    SignInState: FromRef<S>,
 {
     OpenApiRouter::new()
         .routes(routes!(begin_enrolment))
@@ -152,7 +152,7 @@ impl SessionView {
     }
 }
 
-impl Entrance {
+impl SignInState {
     /// Returns an answer that sets the session's cookie.
     fn with_cookie(&self, signed_in: &SignedIn, body: impl Serialize) -> Response {
         let cookie = self.sign_in.site().cookie(Some(signed_in));
@@ -160,7 +160,7 @@ impl Entrance {
     }
 
     /// Answers with the new session, and sets its cookie.
-    fn welcome(&self, signed_in: &SignedIn) -> Response {
+    fn session_response(&self, signed_in: &SignedIn) -> Response {
         self.with_cookie(signed_in, SessionView::fresh(signed_in))
     }
 
@@ -172,7 +172,7 @@ impl Entrance {
     /// Reads a request of somebody who isn't signed in. It can't come from another site, which could sign
     /// a person in as somebody else. It counts as a failure before anybody knows whether it is one, so that guessing is
     /// limited.
-    async fn stranger<T: serde::de::DeserializeOwned>(
+    async fn read_unauthenticated<T: serde::de::DeserializeOwned>(
         &self,
         from: Peer,
         request: Request,
@@ -190,11 +190,11 @@ impl Entrance {
     request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
 async fn begin_passkey(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
-    let SignInName { name } = entrance.stranger(from, request).await?;
+    let SignInName { name } = entrance.read_unauthenticated(from, request).await?;
     Ok(Json(entrance.sign_in.begin_passkey(&name).await?))
 }
 
@@ -203,12 +203,12 @@ async fn begin_passkey(
     request_body = PasskeyAnswer,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn finish_passkey(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let PasskeyAnswer { ceremony, credential } = entrance.stranger(from, request).await?;
-    Ok(entrance.welcome(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
+    let PasskeyAnswer { ceremony, credential } = entrance.read_unauthenticated(from, request).await?;
+    Ok(entrance.session_response(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
 }
 
 /// Signs in with an invitation.
@@ -218,13 +218,13 @@ async fn finish_passkey(
     request_body = InvitationSignIn,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn sign_in_by_invitation(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let InvitationSignIn { invitation } = entrance.stranger(from, request).await?;
+    let InvitationSignIn { invitation } = entrance.read_unauthenticated(from, request).await?;
     let invitation = SecretText::new(invitation);
-    Ok(entrance.welcome(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
+    Ok(entrance.session_response(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
 }
 
 /// Signs in with a recovery code.
@@ -234,12 +234,12 @@ async fn sign_in_by_invitation(
     request_body = RecoveryCodeSignIn,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn sign_in_by_recovery_code(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let RecoveryCodeSignIn { name, recovery_code } = entrance.stranger(from, request).await?;
-    Ok(entrance.welcome(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
+    let RecoveryCodeSignIn { name, recovery_code } = entrance.read_unauthenticated(from, request).await?;
+    Ok(entrance.session_response(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
 }
 
 /// Returns the caller's session.
@@ -253,7 +253,7 @@ async fn session(current: CurrentSession) -> Json<SessionView> {
 #[utoipa::path(delete, path = "/api/v1/session", tag = "sign-in",
     responses((status = 204, description = "The session has ended.")))]
 async fn sign_out(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
     let Session { person, id, .. } = current.session;
@@ -267,7 +267,7 @@ async fn sign_out(
 #[utoipa::path(post, path = "/api/v1/session/step-up", tag = "sign-in",
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
 async fn begin_step_up(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
     Ok(Json(entrance.sign_in.begin_step_up(&current).await?))
@@ -278,21 +278,21 @@ async fn begin_step_up(
     request_body = PasskeyAnswer,
     responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
 async fn finish_step_up(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
     let PasskeyAnswer { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    Ok(entrance.welcome(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
+    Ok(entrance.session_response(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
 }
 
 /// Returns all sessions of the caller.
 #[utoipa::path(get, path = "/api/v1/sessions", tag = "sign-in",
     responses((status = 200, description = "The sessions.", body = SessionList)))]
 async fn sessions(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
     let sessions = entrance.sign_in.sessions(current.session.person).await?;
@@ -304,7 +304,7 @@ async fn sessions(
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "sign-in",
     responses((status = 204, description = "All sessions have ended.")))]
 async fn sign_out_everywhere(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
     let person = current.session.person;
@@ -318,7 +318,7 @@ async fn sign_out_everywhere(
     params(("id" = String, Path, description = "The session's id.")),
     responses((status = 204, description = "The session has ended.")))]
 async fn end_session(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
@@ -334,7 +334,7 @@ async fn end_session(
 #[utoipa::path(post, path = "/api/v1/passkeys", tag = "sign-in",
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
 async fn begin_new_passkey(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
     Ok(Json(entrance.sign_in.begin_adding_passkey(&current).await?))
@@ -344,7 +344,7 @@ async fn begin_new_passkey(
 #[utoipa::path(post, path = "/api/v1/passkeys/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
 async fn finish_new_passkey(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,
@@ -352,14 +352,14 @@ async fn finish_new_passkey(
     let NewPasskey { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
     Ok(entrance
-        .welcome(&sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?))
+        .session_response(&sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?))
 }
 
 /// Creates ten recovery codes for the caller, and deletes the old ones.
 #[utoipa::path(post, path = "/api/v1/recovery-codes", tag = "sign-in",
     responses((status = 200, description = "The codes.", body = RecoveryCodes)))]
 async fn new_recovery_codes(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<RecoveryCodes>, Problem> {
     let recovery_codes = entrance.sign_in.new_recovery_codes(&current).await?;
@@ -379,7 +379,7 @@ struct EnrolledSession {
 #[utoipa::path(post, path = "/api/v1/enrolment", tag = "sign-in", request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
 async fn begin_enrolment(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
     request: Request,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
@@ -393,7 +393,7 @@ async fn begin_enrolment(
 #[utoipa::path(post, path = "/api/v1/enrolment/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The new session.", body = EnrolledSession)))]
 async fn finish_enrolment(
-    State(entrance): State<Entrance>,
+    State(entrance): State<SignInState>,
     current: CurrentSession,
     from: Peer,
     request: Request,

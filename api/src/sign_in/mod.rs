@@ -26,12 +26,12 @@ use std::{net::SocketAddr, sync::Arc};
 use hmac::{Hmac, Mac as _};
 use ipnet::IpNet;
 use sha2::Sha256;
-use strongroom_credentials::{Program, SecretId};
+use strongroom_credentials::{ServiceKind, SecretId};
 use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
-use crate::access::{Nonces, People, Session, Tokens};
+use crate::access::{Nonces, People, Session, ApiTokens};
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::Failure};
 
 /// Why people can't sign in. The server doesn't start.
@@ -48,7 +48,7 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// What signing in needs besides its configuration.
 pub struct SignInParts {
-    pub program: Program,
+    pub program: ServiceKind,
     pub state: ServerState,
     pub sealer: Arc<Sealer>,
     pub charter: CharterFacts,
@@ -60,11 +60,11 @@ pub struct SignInParts {
 /// Clones share everything but the site.
 #[derive(Clone)]
 pub struct SignIn {
-    program: Program,
+    program: ServiceKind,
     site: Arc<Site>,
     charter: CharterFacts,
     people: People,
-    tokens: Tokens,
+    tokens: ApiTokens,
     nonces: Arc<Nonces>,
     /// The key for pseudonyms of names, from which passkeys are invented, too.
     names_secret: Arc<Secret>,
@@ -111,7 +111,7 @@ impl SignIn {
             nonces: Arc::new(Nonces::new(clock())),
             names_secret: Arc::new(state.secret("names").await?),
             people,
-            tokens: Tokens(state),
+            tokens: ApiTokens(state),
             nobodys_key: passkey::nobodys_key(),
             sealer,
             proxies,
@@ -121,7 +121,7 @@ impl SignIn {
 
     /// Checks the configuration, and returns the site that it describes.
     pub fn main_site(
-        program: Program,
+        program: ServiceKind,
         config: &SignInConfig,
         listens: SocketAddr,
     ) -> Result<Site, SignInError> {

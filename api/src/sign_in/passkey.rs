@@ -215,7 +215,7 @@ mod tests {
         config::SignInConfig,
         sign_in::{CharterFacts, SignInParts},
     };
-    use strongroom_credentials::Program;
+    use strongroom_credentials::ServiceKind;
     use strongroom_service::state::StateError;
 
     #[tokio::test]
@@ -223,7 +223,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (state, sealer) = crate::test_state(folder.path()).await;
         let parts = SignInParts {
-            program: Program::Custody,
+            program: ServiceKind::Custody,
             sealer,
             state,
             charter: CharterFacts::new(|see| see(&State::default())),

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderValue, header};
-use strongroom_credentials::{Program, SecretId};
+use strongroom_credentials::{ServiceKind, SecretId};
 use strongroom_domain::PersonId;
 use webauthn_rs::{Webauthn, WebauthnBuilder, prelude::Url};
 
@@ -30,7 +30,7 @@ pub struct Cookie {
 }
 
 pub struct Site {
-    program: Program,
+    program: ServiceKind,
     origin: Url,
     /// As browsers write it, without the scheme's default port.
     origin_text: String,
@@ -41,7 +41,7 @@ pub struct Site {
 impl Site {
     /// Default: `http://localhost` with the port of `listens`.
     pub fn new(
-        program: Program,
+        program: ServiceKind,
         origin: Option<&str>,
         listens: SocketAddr,
     ) -> Result<Self, SiteError> {
@@ -59,7 +59,7 @@ impl Site {
 
     /// Passkeys belong to the host of `main_origin`, if there is one, and otherwise to that of `origin`.
     fn open(
-        program: Program,
+        program: ServiceKind,
         origin: Option<&str>,
         listens: SocketAddr,
         main_origin: Option<&Url>,
@@ -140,8 +140,8 @@ impl Site {
     pub fn cookie_name(&self) -> &'static str {
         match (self.program, self.secure) {
             (_, true) => "__Host-strongroom",
-            (Program::Custody, false) => "strongroom",
-            (Program::Compliance, false) => "strongroom-compliance",
+            (ServiceKind::Custody, false) => "strongroom",
+            (ServiceKind::Compliance, false) => "strongroom-compliance",
         }
     }
 
@@ -214,10 +214,10 @@ pub fn csrf_token(session: &SecretId) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{CSRF_HEADER, HeaderMap, Program, SecretId, Site, csrf_token, header};
+    use super::{CSRF_HEADER, HeaderMap, ServiceKind, SecretId, Site, csrf_token, header};
 
     fn site(origin: Option<&str>) -> Result<Site, String> {
-        let site = Site::new(Program::Custody, origin, "127.0.0.1:3008".parse().unwrap());
+        let site = Site::new(ServiceKind::Custody, origin, "127.0.0.1:3008".parse().unwrap());
         site.map_err(|error| error.to_string())
     }
 

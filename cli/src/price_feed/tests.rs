@@ -7,7 +7,7 @@ use std::{
 
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{price::Quoted, statement};
-use strongroom_secrets::{Existing, Secret, write_durably};
+use strongroom_secrets::{IfExists, Secret, write_durably};
 
 use super::*;
 
@@ -59,7 +59,7 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
     let public = ApprovalKey::create(&folder.join("key"), &passphrase).unwrap().public_key;
     let key = ApprovalKey::open(&folder.join("key"), &passphrase).unwrap();
     let key = OpenApprovalKey::File(Box::new(key));
-    write_durably(&folder.join("api-key"), b"sesame\n", Existing::Keep).unwrap();
+    write_durably(&folder.join("api-key"), b"sesame\n", IfExists::Keep).unwrap();
     let url = serve();
     let assets = format!(
         "'ethereum/good' = {{ url = '{url}/private', pointer = '/a~1b/1/usd', header_files.x-api-key = 'api-key' }}

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_transport::{Frame, Inbox, encode};
+use strongroom_transport::{Frame, FrameDecoder, encode};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf},
     sync::{mpsc, oneshot, watch},
@@ -188,7 +188,7 @@ impl Shared {
 
 /// Delivers answers until the connection ends.
 async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>) {
-    let mut inbox = Inbox::default();
+    let mut inbox = FrameDecoder::default();
     let reason = loop {
         match timeout(SILENCE_TIMEOUT, stream.read_buf(inbox.buffer())).await {
             Ok(Ok(0)) => break "the signer closed the connection".to_owned(),

@@ -12,18 +12,18 @@ const TEXT_PREFIX: &str = "sr1";
 
 /// The public part of an API token: 16 hexadecimal digits.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct TokenId(String);
+pub struct ApiTokenId(String);
 
 /// A new token. It can't be printed by accident.
 pub struct TokenText(SecretText);
 
 /// A token that a caller sent.
 pub struct TokenParts {
-    pub id: TokenId,
+    pub id: ApiTokenId,
     hash: Digest,
 }
 
-impl TokenId {
+impl ApiTokenId {
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -35,7 +35,7 @@ impl TokenId {
     }
 }
 
-impl fmt::Display for TokenId {
+impl fmt::Display for ApiTokenId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -44,7 +44,7 @@ impl fmt::Display for TokenId {
 impl TokenText {
     /// Returns a new token, and the parts of it that the server stores.
     pub fn generate() -> (Self, TokenParts) {
-        let id = TokenId(hex::encode(rand::random::<[u8; 8]>()));
+        let id = ApiTokenId(hex::encode(rand::random::<[u8; 8]>()));
         let secret = SecretId::generate();
         let text = SecretText::new(format!("{TEXT_PREFIX}_{id}_{}", secret.expose()));
         (Self(text), TokenParts { id, hash: secret.hash() })
@@ -57,14 +57,14 @@ impl TokenText {
 
 impl TokenParts {
     /// `digest` is the SHA-256 of a secret that only the token's owner has.
-    pub const fn new(id: TokenId, digest: Digest) -> Self {
+    pub const fn new(id: ApiTokenId, digest: Digest) -> Self {
         Self { id, hash: digest }
     }
 
     pub fn read(text: &str) -> Option<Self> {
         let rest = text.strip_prefix(TEXT_PREFIX)?.strip_prefix('_')?;
         let (id, secret) = rest.split_once('_')?;
-        Some(Self { id: TokenId::parse(id)?, hash: SecretId::read(secret)?.hash() })
+        Some(Self { id: ApiTokenId::parse(id)?, hash: SecretId::read(secret)?.hash() })
     }
 
     /// The SHA-256 of the token's secret.

@@ -7,7 +7,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use rand::rngs::OsRng;
 use serde::{Deserialize, Serialize};
 use strongroom_domain::Bytes;
-use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
+use strongroom_secrets::{IfExists, Sealer, Secret, write_durably};
 
 const KEY: &str = "approval-key.sealed";
 /// What the sealed file is for, so that no other file can take its place.
@@ -31,9 +31,9 @@ impl ApprovalKey {
         let sealer = Sealer::create(directory, passphrase)?;
         let key = SigningKey::generate(&mut OsRng);
         let seed = Secret::new(key.to_bytes().to_vec());
-        sealer.seal_file(&directory.join(KEY), CONTEXT, seed.expose(), Existing::Keep)?;
+        sealer.seal_file(&directory.join(KEY), CONTEXT, seed.expose(), IfExists::Keep)?;
         let public = PublicKey { public_key: Bytes(key.verifying_key().to_bytes().to_vec()) };
-        write_durably(&directory.join(PUBLIC), &serde_json::to_vec(&public)?, Existing::Keep)?;
+        write_durably(&directory.join(PUBLIC), &serde_json::to_vec(&public)?, IfExists::Keep)?;
         Ok(public)
     }
 

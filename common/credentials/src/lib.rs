@@ -5,5 +5,5 @@ mod api_token;
 pub mod approval_key;
 mod secret_id;
 
-pub use api_token::{TokenId, TokenParts, TokenText};
-pub use secret_id::{Invitation, Program, SecretId};
+pub use api_token::{ApiTokenId, TokenParts, TokenText};
+pub use secret_id::{Invitation, ServiceKind, SecretId};

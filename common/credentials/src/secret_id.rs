@@ -50,7 +50,7 @@ impl SecretId {
 
 /// The programs where people sign in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Program {
+pub enum ServiceKind {
     Custody,
     Compliance,
 }
@@ -79,11 +79,11 @@ impl Invitation {
 
     /// The hash in the charter: SHA-256 of a prefix and the hashes of both secrets. It is another one if the invitation
     /// is to the other program.
-    pub fn hash(&self, program: Program) -> Digest {
+    pub fn hash(&self, program: ServiceKind) -> Digest {
         let own = self.secret.hash();
         let [custody, compliance] = match program {
-            Program::Custody => [own, self.other],
-            Program::Compliance => [self.other, own],
+            ServiceKind::Custody => [own, self.other],
+            ServiceKind::Compliance => [self.other, own],
         };
         let prefix = b"strongroom/invitation/v1\0".as_slice();
         Digest::of(&[prefix, custody.as_bytes(), compliance.as_bytes()].concat())

@@ -21,7 +21,7 @@ pub fn free_disk_bytes(path: &Path) -> Option<u64> {
 
 /// What to do if the file exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Existing {
+pub enum IfExists {
     Replace,
     /// Fail and keep the old file. For what must never be lost, such as a key share.
     Keep,
@@ -47,7 +47,7 @@ pub enum DurableFileError {
 pub fn write_durably(
     path: &Path,
     bytes: &[u8],
-    existing: Existing,
+    existing: IfExists,
 ) -> Result<(), DurableFileError> {
     write_durably_by(path, existing, |file| file.write_all(bytes))
 }
@@ -55,7 +55,7 @@ pub fn write_durably(
 /// Like [`write_durably`], for what is too long to be in memory.
 pub(crate) fn write_durably_by(
     path: &Path,
-    existing: Existing,
+    existing: IfExists,
     write: impl FnOnce(&mut File) -> io::Result<()>,
 ) -> Result<(), DurableFileError> {
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
@@ -110,11 +110,11 @@ fn write_draft(draft: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) ->
     file.sync_all()
 }
 
-fn put_in_place(draft: &Path, path: &Path, existing: Existing) -> Result<(), DurableFileError> {
+fn put_in_place(draft: &Path, path: &Path, existing: IfExists) -> Result<(), DurableFileError> {
     match existing {
-        Existing::Replace => fs::rename(draft, path).map_err(at("put in place", path)),
+        IfExists::Replace => fs::rename(draft, path).map_err(at("put in place", path)),
         // Creating a link fails if the name is taken. Checking beforehand would leave a gap.
-        Existing::Keep => match fs::hard_link(draft, path) {
+        IfExists::Keep => match fs::hard_link(draft, path) {
             Ok(()) => fs::remove_file(draft).map_err(at("remove the draft of", path)),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 Err(DurableFileError::Exists { path: path.to_owned() })

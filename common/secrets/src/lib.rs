@@ -52,7 +52,7 @@ mod terminal;
 pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
 pub use durable_file::{
-    DurableFileError, Existing, free_disk_bytes, sync_directory, write_durably,
+    DurableFileError, IfExists, free_disk_bytes, sync_directory, write_durably,
 };
 pub use kek::{
     DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, WrapError, WrappingPassphrase,
@@ -69,7 +69,7 @@ pub use secret_file::{
     read_new_passphrase, read_secret, read_secret_text,
 };
 pub use snapshot::SnapshotError;
-pub use terminal::{Hidden, LogOutput, outlive_terminal, terminal_size};
+pub use terminal::{NoEcho, LogOutput, outlive_terminal, terminal_size};
 
 #[cfg(test)]
 mod tests;

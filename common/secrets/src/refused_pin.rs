@@ -13,7 +13,7 @@ use rustix::process::geteuid;
 use subtle::ConstantTimeEq as _;
 
 use crate::{
-    Existing, SealError, Secret, SecretText,
+    IfExists, SealError, Secret, SecretText,
     durable_file::write_durably_by,
     kek::{DATA_KEY, derive},
     sealed::Salt,
@@ -69,7 +69,7 @@ impl RefusedPin {
             let _ = DirBuilder::new().recursive(true).mode(0o700).create(directory);
         }
         let stored = [salt.as_slice(), digest.expose()].concat();
-        Ok(write_durably_by(&self.file, Existing::Replace, |draft| {
+        Ok(write_durably_by(&self.file, IfExists::Replace, |draft| {
             // A service couldn't read a file of root, and would then refuse every PIN.
             if geteuid().is_root() {
                 let folder = fs::metadata(self.file.with_file_name("."))?;

@@ -15,7 +15,7 @@ use std::{
 };
 
 use crate::{
-    DurableFileError, Existing, KeySource, SealError, Sealer,
+    DurableFileError, IfExists, KeySource, SealError, Sealer,
     envelope::Envelope,
     sealed::{MARK, parse, read},
     sync_directory,
@@ -111,7 +111,7 @@ impl Reseal {
             }
         }
         let secret = self.both.open_bytes(path, &bytes, context)?;
-        sealer.seal_file(path, context, secret.expose(), Existing::Replace)?;
+        sealer.seal_file(path, context, secret.expose(), IfExists::Replace)?;
         // Read the file again, to be sure that it was written correctly.
         let written = self.new.open_file(path, context)?;
         if written == secret { Ok(()) } else { Err(SealError::Malformed { path: path.to_owned() }) }

@@ -12,7 +12,7 @@ use rand::{RngCore, rngs::OsRng};
 use thiserror::Error;
 
 use crate::{
-    DataKey, DurableFileError, Existing, KeyEncryption, KeySource, PrivateFolderError, Secret,
+    DataKey, DurableFileError, IfExists, KeyEncryption, KeySource, PrivateFolderError, Secret,
     envelope::{Envelope, Slot},
     kek::seal_error,
     make_private_folder,
@@ -109,7 +109,7 @@ impl Sealer {
         let mut salt = Salt::default();
         OsRng.fill_bytes(&mut salt);
         let sealer = Self { salt, keys: vec![source.key(&salt)?] };
-        sealer.seal_file(&directory.join(MARK), MARK_CONTEXT, b"", Existing::Keep)?;
+        sealer.seal_file(&directory.join(MARK), MARK_CONTEXT, b"", IfExists::Keep)?;
         Ok(sealer)
     }
 
@@ -138,7 +138,7 @@ impl Sealer {
         path: &Path,
         context: &str,
         secret: &[u8],
-        existing: Existing,
+        existing: IfExists,
     ) -> Result<(), SealError> {
         Ok(write_durably(path, &self.sealed(path, context, secret)?, existing)?)
     }

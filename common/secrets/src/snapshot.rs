@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 
 use crate::{
-    DurableFileError, Existing, SealError, Sealer,
+    DurableFileError, IfExists, SealError, Sealer,
     durable_file::{remove_drafts, write_durably_by},
     own_program,
 };
@@ -25,7 +25,7 @@ const MAX_TRAILER_BYTES: u64 = 1 << 17;
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// The content of a snapshot, which is hashed while it is read.
-type Content<'a, 'file> = BufReader<Hashed<'a, Take<&'file File>>>;
+type Content<'a, 'file> = BufReader<HashingIo<'a, Take<&'file File>>>;
 
 /// Why a snapshot can't be used. The program must read its log instead.
 #[derive(Debug, Error)]
@@ -53,9 +53,9 @@ impl Sealer {
         let purpose = with_build_hash(context).map_err(read_error(path))?;
         // Crashes can leave drafts, because a program that takes too long to stop is killed. They can be large.
         remove_drafts(path).map_err(read_error(path))?;
-        let written = write_durably_by(path, Existing::Replace, |file| {
+        let written = write_durably_by(path, IfExists::Replace, |file| {
             let mut hash = Sha256::new();
-            let hashed = Hashed { inner: &mut *file, hash: &mut hash };
+            let hashed = HashingIo { inner: &mut *file, hash: &mut hash };
             let mut body = BufWriter::with_capacity(BUFFER_BYTES, hashed);
             write(&mut body)?;
             body.into_inner()?;
@@ -88,10 +88,10 @@ impl Sealer {
         (&file).rewind().map_err(read_error(path))?;
         let mut bytes = (&file).take(length);
         let mut hash = Sha256::new();
-        let body = Hashed { inner: &mut bytes, hash: &mut hash };
+        let body = HashingIo { inner: &mut bytes, hash: &mut hash };
         let parsed = read(BufReader::with_capacity(BUFFER_BYTES, body));
         // The hash covers all of the content, also what `read` left.
-        let mut rest = Hashed { inner: &mut bytes, hash: &mut hash };
+        let mut rest = HashingIo { inner: &mut bytes, hash: &mut hash };
         io::copy(&mut rest, &mut io::sink()).map_err(read_error(path))?;
         if expected.expose() != hash.finalize().as_slice() {
             return Err(damaged());
@@ -126,12 +126,12 @@ fn read_error(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {
 }
 
 /// Hashes what it reads or writes.
-pub struct Hashed<'a, T> {
+pub struct HashingIo<'a, T> {
     inner: &'a mut T,
     hash: &'a mut Sha256,
 }
 
-impl<T: Read> Read for Hashed<'_, T> {
+impl<T: Read> Read for HashingIo<'_, T> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let read = self.inner.read(bytes)?;
         self.hash.update(bytes.get(..read).unwrap_or_default());
@@ -139,7 +139,7 @@ impl<T: Read> Read for Hashed<'_, T> {
     }
 }
 
-impl<T: Write> Write for Hashed<'_, T> {
+impl<T: Write> Write for HashingIo<'_, T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.inner.write(bytes)?;
         self.hash.update(bytes.get(..written).unwrap_or_default());

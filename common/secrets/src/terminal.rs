@@ -60,9 +60,9 @@ impl Write for LogOutput {
 }
 
 /// While this exists, the terminal doesn't show what is typed.
-pub struct Hidden(Option<Termios>);
+pub struct NoEcho(Option<Termios>);
 
-impl Hidden {
+impl NoEcho {
     /// Does nothing if standard input is not a terminal. Fails if the terminal can't hide text.
     pub fn input() -> io::Result<Self> {
         let Ok(before) = tcgetattr(io::stdin()) else { return Ok(Self(None)) };
@@ -73,7 +73,7 @@ impl Hidden {
     }
 }
 
-impl Drop for Hidden {
+impl Drop for NoEcho {
     fn drop(&mut self) {
         if let Some(before) = &self.0 {
             // Ignored, because the terminal may be gone.

@@ -12,7 +12,7 @@ use std::{
 use tempfile::tempdir;
 
 use crate::{
-    DataKey, DurableFileError, Existing, KekKind, KeyEncryption, KeySource, Reseal, Resealed,
+    DataKey, DurableFileError, IfExists, KekKind, KeyEncryption, KeySource, Reseal, Resealed,
     SealError, Sealer, Secret, SecretFileError, SecretText, SnapshotError, WrapError,
     WrappingPassphrase, read_binary_secret, read_new_passphrase, read_secret, read_secret_text,
     write_durably,
@@ -135,7 +135,7 @@ fn a_sealed_file_opens_only_with_its_passphrase_and_context() {
     let home = tempdir().unwrap();
     let path = home.path().join("share");
     let sealer = Sealer::create(home.path(), &secret("correct horse")).unwrap();
-    sealer.seal_file(&path, "key:1/epoch:1", b"share bytes", Existing::Keep).unwrap();
+    sealer.seal_file(&path, "key:1/epoch:1", b"share bytes", IfExists::Keep).unwrap();
     assert!(!fs::read(&path).unwrap().windows(5).any(|window| window == b"share"));
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
@@ -195,7 +195,7 @@ fn a_sealed_file_with_any_byte_changed_does_not_open() {
     let home = tempdir().unwrap();
     let path = home.path().join("share");
     let sealer = Sealer::create(home.path(), &secret("p")).unwrap();
-    sealer.seal_file(&path, "context", b"s", Existing::Keep).unwrap();
+    sealer.seal_file(&path, "context", b"s", IfExists::Keep).unwrap();
     let bytes = fs::read(&path).unwrap();
     for place in 0..bytes.len() {
         let mut changed = bytes.clone();
@@ -222,7 +222,7 @@ fn sealed_files_open_only_in_their_own_directory() {
     ));
     let elsewhere = Sealer::create(other.path(), &secret("p")).unwrap();
     let path = home.path().join("share");
-    sealer.seal_file(&path, "c", b"s", Existing::Keep).unwrap();
+    sealer.seal_file(&path, "c", b"s", IfExists::Keep).unwrap();
     assert!(matches!(elsewhere.open_file(&path, "c"), Err(SealError::Foreign { .. })));
 }
 
@@ -269,13 +269,13 @@ fn a_snapshot_is_read_only_unchanged_and_for_its_own_purpose() {
 fn a_durable_write_replaces_a_file_only_on_request() {
     let home = tempdir().unwrap();
     let path = home.path().join("state");
-    write_durably(&path, b"one", Existing::Keep).unwrap();
+    write_durably(&path, b"one", IfExists::Keep).unwrap();
     assert!(matches!(
-        write_durably(&path, b"two", Existing::Keep),
+        write_durably(&path, b"two", IfExists::Keep),
         Err(DurableFileError::Exists { .. })
     ));
     assert_eq!(fs::read(&path).unwrap(), b"one");
-    write_durably(&path, b"two", Existing::Replace).unwrap();
+    write_durably(&path, b"two", IfExists::Replace).unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"two");
     assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
 }
@@ -314,7 +314,7 @@ fn a_sealed_file_with_a_changed_bit_is_refused() {
     let home = tempdir().unwrap();
     let path = home.path().join("share");
     let sealer = Sealer::create(home.path(), &secret("p")).unwrap();
-    sealer.seal_file(&path, "context", b"s", Existing::Keep).unwrap();
+    sealer.seal_file(&path, "context", b"s", IfExists::Keep).unwrap();
     let bytes = fs::read(&path).unwrap();
     for bit in 0..bytes.len() * 8 {
         let mut changed = bytes.clone();
@@ -370,9 +370,9 @@ fn every_file_stays_readable_if_a_reseal_is_killed_at_any_step() {
         let home = tempdir().unwrap();
         let sealer = Sealer::create_under(home.path(), &old).unwrap();
         let share = home.path().join("share-1-1.sealed");
-        sealer.seal_file(&share, SHARE, b"the share", Existing::Keep).unwrap();
+        sealer.seal_file(&share, SHARE, b"the share", IfExists::Keep).unwrap();
         let other = home.path().join("other.sealed");
-        sealer.seal_file(&other, "other", b"the other", Existing::Keep).unwrap();
+        sealer.seal_file(&other, "other", b"the other", IfExists::Keep).unwrap();
         // A crash during a write leaves a part of a file.
         put(&home.path().join(".other.sealed.0000000000000000.draft"), b"half", 0o600);
 

@@ -109,9 +109,9 @@ pub enum CodeError {
 }
 
 /// Data as an endless sequence of codes.
-pub struct Codes(Encoder<'static>);
+pub struct AnimatedQr(Encoder<'static>);
 
-impl Codes {
+impl AnimatedQr {
     pub fn of(content: Content, data: &[u8]) -> Result<Self, CodeError> {
         let packed = content.pack(data).map_err(|error| CodeError::Draw(error.to_string()))?;
         let most = MAX_PARTS.saturating_mul(content.part());
@@ -203,7 +203,7 @@ pub fn show(
     out: &mut impl Write,
     mut is_over: impl FnMut() -> bool,
 ) -> Result<(), CodeError> {
-    let mut codes = Codes::of(content, data)?;
+    let mut codes = AnimatedQr::of(content, data)?;
     write!(out, "\x1b[2J")?;
     loop {
         write!(out, "\x1b[H{}", draw(&codes.next_text()?, content.size())?)?;

@@ -27,9 +27,9 @@ pub fn encode(id: u64, body: &[u8]) -> Result<Vec<u8>, TooLong> {
 
 /// Received bytes that are not yet a whole frame.
 #[derive(Default)]
-pub struct Inbox(Vec<u8>);
+pub struct FrameDecoder(Vec<u8>);
 
-impl Inbox {
+impl FrameDecoder {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -73,7 +73,7 @@ mod tests {
             .map(Result::unwrap)
             .concat();
         for size in 1..=bytes.len() {
-            let mut inbox = Inbox::default();
+            let mut inbox = FrameDecoder::default();
             let mut frames = Vec::new();
             for part in bytes.chunks(size) {
                 inbox.buffer().extend_from_slice(part);
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn a_frame_that_is_too_long_is_refused_by_its_header() {
-        let mut inbox = Inbox::default();
+        let mut inbox = FrameDecoder::default();
         let length = u32::try_from(MAX_BODY + 1).unwrap();
         inbox.buffer().extend_from_slice(&length.to_be_bytes());
         assert_eq!(inbox.frames(), Err(TooLong(MAX_BODY + 1)));

@@ -5,7 +5,7 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_transport::codes::{Codes, Content, Scan};
+//! use strongroom_transport::codes::{AnimatedQr, Content, Scan};
 //! use strongroom_transport::{Inbox, encode};
 //!
 //! // Over a connection, a message can arrive in parts.
@@ -18,7 +18,7 @@
 //! assert_eq!(inbox.frames()?[0].body, b"a request");
 //!
 //! // Without a connection, one machine shows QR codes, and the other scans them.
-//! let mut codes = Codes::of(Content::Ours, b"a request")?;
+//! let mut codes = AnimatedQr::of(Content::Ours, b"a request")?;
 //! let mut scan = Scan::of(Content::Ours);
 //! assert_eq!(scan.take(&codes.next_text()?)?, Some(b"a request".to_vec()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -26,7 +26,7 @@
 //!
 //! # Where to start
 //!
-//! - [`encode`] and [`Inbox`]: write and read [frames](Frame).
+//! - [`encode`] and [`FrameDecoder`]: write and read [frames](Frame).
 //! - [`connecting`] and [`listening`]: mutual TLS between our own programs, each with a [`TlsKey`].
 //! - [`connecting_with_certificate`], [`listening_with_certificate`] and [`anonymous`]: TLS with others' programs.
 //! - [`codes`]: QR codes.
@@ -39,7 +39,7 @@ mod tls;
 /// a checkpoint.
 pub const MEDIUM_FILE: &str = "log-for-signer.jsonl";
 
-pub use frame::{Frame, HEADER, Inbox, MAX_BODY, TooLong, encode};
+pub use frame::{Frame, HEADER, FrameDecoder, MAX_BODY, TooLong, encode};
 pub use tls::{
     Accept, TLS_NAME, TlsKey, anonymous, connecting, connecting_with_certificate,
     explain_handshake, listening, listening_with_certificate, read_public_key,

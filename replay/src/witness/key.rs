@@ -5,7 +5,7 @@ use clap::ValueEnum;
 use rand::{RngCore as _, rngs::OsRng};
 use std::path::Path;
 use strongroom_eventlog::{KeyName, SEED_BYTES, VerifierKey, WitnessKey};
-use strongroom_secrets::{Existing, read_secret_text, write_durably};
+use strongroom_secrets::{IfExists, read_secret_text, write_durably};
 use zeroize::Zeroizing;
 
 /// The first word of the file.
@@ -50,7 +50,7 @@ pub fn create_witness_key(
     OsRng.fill_bytes(seed.as_mut());
     let key = kind.key(name, &seed).map_err(|error| Finding::io(path, error))?;
     let line = key_line(kind, name, &seed);
-    let written = write_durably(path, line.as_bytes(), Existing::Keep);
+    let written = write_durably(path, line.as_bytes(), IfExists::Keep);
     written.map_err(|error| Finding::io(path, error))?;
     Ok(key.verifier().clone())
 }

@@ -19,7 +19,7 @@ use strongroom_eventlog::{
     TreeHead, WitnessKey, WitnessPolicy, WitnessRefusal,
     witness::{SIZE_CONTENT_TYPE, accept},
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
 /// The most requests with proof of a fork that are kept. More would only repeat the first.
 const EVIDENCE_LIMIT: usize = 32;
@@ -130,7 +130,7 @@ impl Witness {
         let origin = log.verifier.origin().as_str().to_owned();
         let note = own_note(&origin, accepted.note(), None);
         let path = self.folder.join(file_name(&origin, "checkpoint"));
-        if write_durably(&path, note.as_bytes(), Existing::Replace).is_err() {
+        if write_durably(&path, note.as_bytes(), IfExists::Replace).is_err() {
             log.is_failed = true;
             return failed_write();
         }
@@ -141,7 +141,7 @@ impl Witness {
         let cosigned = own_note(&origin, accepted.note(), Some(&signature));
         // Only monitors read this file. If the write fails, they see an older checkpoint.
         let path = self.folder.join(file_name(&origin, "cosigned"));
-        let _ = write_durably(&path, cosigned.as_bytes(), Existing::Replace);
+        let _ = write_durably(&path, cosigned.as_bytes(), IfExists::Replace);
         log.cosigned = Some(cosigned);
         WitnessResponse::text(200, signature.to_string())
     }
@@ -154,7 +154,7 @@ impl Witness {
             .is_ok_and(|files| files.count() < EVIDENCE_LIMIT);
         if has_room {
             let path = folder.join(format!("{}.request", Digest::of(body.as_bytes())));
-            let _ = write_durably(&path, body.as_bytes(), Existing::Keep);
+            let _ = write_durably(&path, body.as_bytes(), IfExists::Keep);
         }
     }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::Network;
-use strongroom_secrets::{Existing, read_secret, write_durably};
+use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
@@ -144,7 +144,7 @@ impl Person {
         // Commands can run at the same time, so each server has its own file, which is replaced in one step.
         let port = server.rsplit(':').next().unwrap_or_default().replace('/', "-");
         let path = token_file.with_extension(format!("{port}.toml"));
-        write_durably(&path, text.as_bytes(), Existing::Replace).expect("a file");
+        write_durably(&path, text.as_bytes(), IfExists::Replace).expect("a file");
         path
     }
 }

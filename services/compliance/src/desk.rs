@@ -13,7 +13,7 @@ use std::{
     str::FromStr,
     sync::Arc,
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
 /// The private store, and this server's folder. Clones share them. Its methods block, except [`Self::run`].
 #[derive(Clone)]
@@ -61,7 +61,7 @@ impl Tray {
     pub(crate) fn put(&self, item: impl Display, text: impl Display) -> Result<(), StoreError> {
         fs::create_dir_all(&self.0).map_err(|error| unavailable(&self.0, &error))?;
         let path = self.0.join(item.to_string());
-        Ok(write_durably(&path, text.to_string().as_bytes(), Existing::Replace)?)
+        Ok(write_durably(&path, text.to_string().as_bytes(), IfExists::Replace)?)
     }
 
     /// Returns an item's text. `None` only if the item isn't there, and not if it can't be read.

@@ -21,7 +21,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::Failure,
-    rest::{Entrance, Id, Problem, limits::time},
+    rest::{SignInState, Id, Problem, limits::time},
     sign_in::{Peer, request_signature::check_digest},
 };
 use strongroom_chains::parse_address;
@@ -54,7 +54,7 @@ static STORING: Mutex<()> = Mutex::new(());
 
 /// The parts of the compliance server that these requests need.
 pub struct Intake {
-    pub entrance: Entrance,
+    pub entrance: SignInState,
     pub custody: Custody,
     pub desk: Desk,
     /// Wakes the job that compares names.
@@ -151,7 +151,7 @@ impl Intake {
         socket: SocketAddr,
         request: Request,
     ) -> Result<(PersonId, T), Failure> {
-        let Entrance { sign_in, rates } = &self.entrance;
+        let SignInState { sign_in, rates } = &self.entrance;
         let (parts, body) = request.into_parts();
         let Peer(address) = Peer::of(socket, &parts.headers, sign_in.proxies())?;
         let caller = sign_in.by_signature(&parts, address);

@@ -17,7 +17,7 @@ use strongroom_domain::{
 };
 use strongroom_http::read_body;
 use strongroom_sanctions::{File, SOURCES, Source};
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};
 
 /// How often a list is read at least.
@@ -43,7 +43,7 @@ pub(crate) fn import(folder: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<
         Source::of(list).ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
     // If this fails, the last file stays in force.
     let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
-    write_durably(&folder.join(source.list), bytes, Existing::Replace)?;
+    write_durably(&folder.join(source.list), bytes, IfExists::Replace)?;
     Ok(file)
 }
 
@@ -190,7 +190,7 @@ fn read_newest_file(folder: &Path, source: &Source) -> anyhow::Result<(File, BTr
     let file = source.read(&bytes)?;
     let kept = folder.join(file.sha256.to_string());
     if !kept.exists() {
-        write_durably(&kept, &bytes, Existing::Replace)?;
+        write_durably(&kept, &bytes, IfExists::Replace)?;
     }
     let partial = file.partial();
     let is_undated = source.url.is_some() && file.published.is_none();

@@ -12,7 +12,7 @@ use std::{
 use strongroom_domain::charter::TlsPublicKey;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
-    Existing, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
+    IfExists, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
     write_durably,
 };
 use strongroom_transport::{TlsKey, listening};
@@ -88,7 +88,7 @@ async fn init(config: &Config) -> Result<(), Failure> {
     if !file.exists() {
         let mut seed = Zeroizing::new([0; 32]);
         OsRng.fill_bytes(seed.as_mut_slice());
-        write_durably(&file, seed.as_slice(), Existing::Keep)?;
+        write_durably(&file, seed.as_slice(), IfExists::Keep)?;
     }
     let gate_key = TlsPublicKey(read_key(config)?.public_key());
     let (node, funding) = meet_lnd(config).await?;

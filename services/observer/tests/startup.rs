@@ -8,7 +8,7 @@
 use std::process::Command;
 
 use strongroom_domain::Digest;
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
 /// A node that never responds.
 const NODE: &str = "[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"http://127.0.0.1:9\"\n";
@@ -19,7 +19,7 @@ fn startup_error(tables: &str) -> String {
     write_durably(
         &directory.path().join("passphrase"),
         b"correct horse battery staple",
-        Existing::Keep,
+        IfExists::Keep,
     )
     .unwrap();
     let config = format!(

@@ -16,7 +16,7 @@ use strongroom_commands::{
     signers::Signers,
     worker::Worker,
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
 use crate::{ServeError, data_directory::OpenLogKeys, witness::HttpWitness};
 
@@ -33,13 +33,13 @@ impl CheckpointFile {
 
 impl CheckpointStore for CheckpointFile {
     fn keep(&self, checkpoint: &str) -> Result<(), String> {
-        write_durably(&self.0, checkpoint.as_bytes(), Existing::Replace)
+        write_durably(&self.0, checkpoint.as_bytes(), IfExists::Replace)
             .map_err(|error| error.to_string())
     }
 
     fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), String> {
         let json = serde_json::to_vec(checkpoints).map_err(|error| error.to_string())?;
-        write_durably(&self.earlier(), &json, Existing::Replace).map_err(|error| error.to_string())
+        write_durably(&self.earlier(), &json, IfExists::Replace).map_err(|error| error.to_string())
     }
 }
 

@@ -7,7 +7,7 @@ use strongroom_api::{
     config::Config,
     sign_in::{SignIn, SignInError},
 };
-use strongroom_credentials::Program;
+use strongroom_credentials::ServiceKind;
 use strongroom_projections::evidence::read_controls;
 use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::read_secret;
@@ -63,7 +63,7 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
 }
 
 fn check_addresses(config: &Config) -> Result<(), ServeError> {
-    let site = SignIn::main_site(Program::Custody, &config.sign_in, config.listen)?;
+    let site = SignIn::main_site(ServiceKind::Custody, &config.sign_in, config.listen)?;
     let mut addresses = vec![config.listen];
     addresses.extend(config.monitor);
     for section in config.pages.security.iter().chain(&config.pages.compliance) {

@@ -19,7 +19,7 @@ use strongroom_domain::{
     charter::{CharterInForce, TlsPublicKey},
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
-use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
+use strongroom_secrets::{DurableFileError, IfExists, SealError, Sealer, Secret, write_durably};
 use strongroom_service::clock;
 use strongroom_transport::TlsKey;
 
@@ -75,7 +75,7 @@ impl DataDirectory {
     pub fn create(path: &Path, passphrase: &Secret) -> Result<Identity, DataError> {
         let sealer = Sealer::create(path, passphrase)?;
         let no_keys = OpenLogKeys::new(Secret::new(Vec::new()), Secret::new(Vec::new()));
-        Self(path.to_owned()).add_keys(&sealer, &no_keys, Existing::Keep)
+        Self(path.to_owned()).add_keys(&sealer, &no_keys, IfExists::Keep)
     }
 
     /// Creates new keys for the log beside the old ones, and replaces the key for TLS. A running server
@@ -90,7 +90,7 @@ impl DataDirectory {
         lock.lock().map_err(unlocked)?;
         let sealer = self.sealer(passphrase)?;
         let (_, old_keys) = self.keys_with_sealer(&sealer)?;
-        self.add_keys(&sealer, &old_keys, Existing::Replace)
+        self.add_keys(&sealer, &old_keys, IfExists::Replace)
     }
 
     /// Writes the public keys last, so that nobody learns of a key that isn't durable.
@@ -98,7 +98,7 @@ impl DataDirectory {
         &self,
         sealer: &Sealer,
         old_keys: &OpenLogKeys,
-        existing: Existing,
+        existing: IfExists,
     ) -> Result<Identity, DataError> {
         let seal = |name: &str, context: &str, parts: &[&[u8]]| {
             let secret = Secret::new(parts.concat());
@@ -146,7 +146,7 @@ impl DataDirectory {
     /// Fails if the disk is full or read-only, for which SQLite has only `disk I/O error`.
     pub fn check_room(&self) -> Result<(), DataError> {
         let path = self.0.join("room");
-        write_durably(&path, &vec![0; MIN_FREE_BYTES], Existing::Replace)?;
+        write_durably(&path, &vec![0; MIN_FREE_BYTES], IfExists::Replace)?;
         fs::remove_file(&path).map_err(|source| DataError::Io { step: "remove", path, source })
     }
 

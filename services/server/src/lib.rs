@@ -60,7 +60,7 @@ use strongroom_commands::{
     deadlines::Deadlines,
     worker::{Wakeup, Worker},
 };
-use strongroom_credentials::Program;
+use strongroom_credentials::ServiceKind;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
@@ -169,7 +169,7 @@ impl Server {
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
         let charter_bus = bus.clone();
         let parts = SignInParts {
-            program: Program::Custody,
+            program: ServiceKind::Custody,
             state: state.clone(),
             sealer,
             charter: CharterFacts::new(move |look| charter_bus.read(look)),

@@ -16,7 +16,7 @@ use rand::rngs::OsRng;
 use strongroom_domain::{Bytes, key::Protocol};
 use strongroom_secrets::{
     Secret, SecretText,
-    hd::{Words, WordsError},
+    hd::{SeedPhrase, SeedPhraseError},
 };
 
 /// The log accepts no backup with more officers.
@@ -27,7 +27,7 @@ pub type BackupShards = BTreeMap<u16, SecretText>;
 
 pub struct Split {
     /// In the order of the officers' numbers.
-    pub pieces: Vec<Words>,
+    pub pieces: Vec<SeedPhrase>,
     /// Feldman's commitment: as many compressed points as pieces are needed.
     pub commitment: Vec<Bytes>,
 }
@@ -45,7 +45,7 @@ pub enum BackupError {
     #[error("piece {number}: {source}{}", describe(*wrong_word))]
     Words {
         number: u16,
-        source: WordsError,
+        source: SeedPhraseError,
         /// The number of the word, if only one is wrong.
         wrong_word: Option<usize>,
     },
@@ -150,7 +150,7 @@ fn split_on<C: Ciphersuite>(
         let share = shares.get(&identifier).ok_or(BackupError::Rebuilt)?;
         commitment = share.commitment().serialize().map_err(failed)?;
         let scalar = Secret::new(share.signing_share().serialize());
-        pieces.push(Words::of(&scalar).map_err(|error| BackupError::Share(error.to_string()))?);
+        pieces.push(SeedPhrase::of(&scalar).map_err(|error| BackupError::Share(error.to_string()))?);
     }
     Ok(Split { pieces, commitment: commitment.into_iter().map(Bytes).collect() })
 }
@@ -180,12 +180,12 @@ fn check_piece<C: Ciphersuite>(
 ) -> Result<KeyPackage<C>, BackupError> {
     let commitment = read_commitment::<C>(commitment)?;
     let matches = |scalar: &Secret| matching_package(&commitment, number, scalar).is_some();
-    match Words::parse(piece) {
+    match SeedPhrase::parse(piece) {
         Ok(words) => matching_package(&commitment, number, &words.entropy()).ok_or_else(|| {
-            BackupError::Foreign { number, wrong_word: Words::wrong_word(piece, matches) }
+            BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(piece, matches) }
         }),
         Err(source) => {
-            let wrong_word = Words::wrong_word(piece, matches);
+            let wrong_word = SeedPhrase::wrong_word(piece, matches);
             Err(BackupError::Words { number, source, wrong_word })
         }
     }

@@ -8,7 +8,7 @@ use strongroom_domain::{Bytes, key::Protocol};
 use strongroom_domain_testkit::repetitions;
 use strongroom_secrets::{
     Secret, SecretText,
-    hd::{Words, WordsError},
+    hd::{SeedPhrase, SeedPhraseError},
 };
 
 use super::*;
@@ -109,7 +109,7 @@ fn a_changed_word_is_refused_and_located() {
         };
         assert_eq!(named, Some(place + 1));
     }
-    assert!(checksums.contains(&WordsError::Unknown(5).to_string()));
+    assert!(checksums.contains(&SeedPhraseError::Unknown(5).to_string()));
 }
 
 /// Piece 1 with only word 3 changed and a valid checksum, if such a word exists.
@@ -123,7 +123,7 @@ fn same_checksum(split: &Split) -> Option<SecretText> {
         for (byte, flip) in bytes[1..5].iter_mut().zip((change << 7).to_be_bytes()) {
             *byte ^= flip;
         }
-        let words = Words::of(&Secret::new(bytes)).unwrap().to_text();
+        let words = SeedPhrase::of(&Secret::new(bytes)).unwrap().to_text();
         (last(&words) == last(&right)).then_some(words)
     })
 }
@@ -139,7 +139,7 @@ fn a_wrong_word_with_a_valid_checksum_is_refused_and_located() {
             Some((split, text))
         })
         .unwrap();
-    assert!(Words::parse(&text).is_ok());
+    assert!(SeedPhrase::parse(&text).is_ok());
     let refusal = check(protocol, &split.commitment, 1, &text).err();
     assert_eq!(refusal, Some(BackupError::Foreign { number: 1, wrong_word: Some(3) }));
 }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     key::{ActiveKey, BackedUp},
     statement,
 };
-use strongroom_secrets::{Existing, hd::Words, write_durably};
+use strongroom_secrets::{IfExists, hd::SeedPhrase, write_durably};
 use strongroom_signer::{
     backup::{BackupShards, ShardOverlap, Split, rebuild, split},
     threshold::KeyShare,
@@ -77,7 +77,7 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
                 let path = directory.join(format!("piece-{number}.txt"));
                 let line =
                     zeroize::Zeroizing::new(format!("{number} {}\n", piece.to_text().expose()));
-                write_durably(&path, line.as_bytes(), Existing::Keep)?;
+                write_durably(&path, line.as_bytes(), IfExists::Keep)?;
             }
             None => show(&title, piece)?,
         }
@@ -204,7 +204,7 @@ fn confirmation(
 }
 
 /// Shows a piece on the terminal's second screen until its officer presses Enter.
-fn show(title: &str, piece: &Words) -> Result<(), Failure> {
+fn show(title: &str, piece: &SeedPhrase) -> Result<(), Failure> {
     let _screen = typing::SecondScreen::open()?;
     let mut out = stdout();
     writeln!(out, "{title}\n\nWrite these words down. Nobody else may see them:\n")?;

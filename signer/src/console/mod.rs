@@ -21,7 +21,7 @@ use strongroom_domain::{
     key::{ActiveKey, BackedUp, KeyEvent},
 };
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::{Existing, Sealer, write_durably};
+use strongroom_secrets::{IfExists, Sealer, write_durably};
 use strongroom_signer::{
     config::Config, follower::read_copy, identity::Identity, shares::ShareName, threshold::KeyShare,
 };
@@ -95,5 +95,5 @@ pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
 /// Writes this signer's confirmation of a backup or a drill to a new file.
 fn write_confirmation(path: &Path, confirmation: &impl serde::Serialize) -> Result<(), Failure> {
     let json = serde_json::to_string_pretty(confirmation)? + "\n";
-    Ok(write_durably(path, json.as_bytes(), Existing::Keep)?)
+    Ok(write_durably(path, json.as_bytes(), IfExists::Keep)?)
 }

@@ -16,7 +16,7 @@ use strongroom_chains::bitcoin::{
 use strongroom_chains::spend_proof;
 use strongroom_domain::{AddressPath, Branch, Network};
 use strongroom_secrets::{
-    Existing, Secret, SecretText, hd::Words, read_new_passphrase, read_secret, write_durably,
+    IfExists, Secret, SecretText, hd::SeedPhrase, read_new_passphrase, read_secret, write_durably,
 };
 use strongroom_signer::{
     cosigner::Cosigner,
@@ -237,7 +237,7 @@ fn new(file: &File) -> Result<(), Failure> {
     }
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     // 32 bytes are 24 words.
-    let words = Words::of(&Secret::random(32))?;
+    let words = SeedPhrase::of(&Secret::random(32))?;
     let key = store_key(&file.data, &passphrase, &words)?;
     let screen = SecondScreen::open()?;
     writeln!(out, "Write these words on paper in this order. They are not shown again.\n")?;
@@ -257,7 +257,7 @@ fn restore(file: &File) -> Result<(), Failure> {
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
     let words = SecretText::new(read_answer()?.to_string());
     drop(screen);
-    let key = store_key(&file.data, &passphrase, &Words::parse(&words)?)?;
+    let key = store_key(&file.data, &passphrase, &SeedPhrase::parse(&words)?)?;
     writeln!(stdout(), "fingerprint {}", key.fingerprint()?)?;
     Ok(())
 }
@@ -285,7 +285,7 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     parts.retain(|part| part.place != place);
     parts.push(key.sign(&offered.unsigned)?);
     let signed = offered.unsigned.psbt_with(&parts)?;
-    write_durably(&arguments.out, signed.as_slice(), Existing::Keep)?;
+    write_durably(&arguments.out, signed.as_slice(), IfExists::Keep)?;
     writeln!(out, "signed: {}", arguments.out.display())?;
     Ok(())
 }

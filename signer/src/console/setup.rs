@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use serde_json::json;
 use strongroom_domain::charter::{LogPin, TlsPublicKey};
-use strongroom_secrets::{Existing, Secret, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, Secret, make_private_folder, write_durably};
 use strongroom_signer::{
     identity::{ENROLMENT_FILE, Identity, check_name},
     journal::Journal,
@@ -129,7 +129,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     let passphrase_file = path.with_file_name("signer.passphrase");
     if !passphrase_file.exists() {
         let passphrase = Zeroizing::new(hex::encode(Secret::random(32).expose()));
-        write_durably(&passphrase_file, passphrase.as_bytes(), Existing::Keep)?;
+        write_durably(&passphrase_file, passphrase.as_bytes(), IfExists::Keep)?;
     }
     give_to_owner_of(&data, &passphrase_file)?;
     // TOML has the quotes and escapes of JSON, so a signer needs no library that writes it.
@@ -144,7 +144,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         serde_json::to_string(&data)?,
         serde_json::to_string(&passphrase_file)?,
     );
-    write_durably(&path, text.as_bytes(), Existing::Keep)?;
+    write_durably(&path, text.as_bytes(), IfExists::Keep)?;
     Ok(fs::set_permissions(&path, Permissions::from_mode(0o644))?)
 }
 
@@ -184,7 +184,7 @@ fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
     PinnedServers::new(data).replace(pin.server)?;
     // Written last, because systemd starts the signer when this file appears. After a crash before
     // that, the command can be repeated.
-    write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), Existing::Keep)?;
+    write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
     writeln!(stdout(), "pinned {pin}")?;
     Ok(())
 }

@@ -11,7 +11,7 @@ use std::{
 use clap::Args;
 use strongroom_domain::{PersonId, Timestamp, policy::Label, signer::Visited};
 use strongroom_keystore::{KeyStores, HsmConfig};
-use strongroom_secrets::{Hidden, Secret, hd::check_words, terminal_size};
+use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     identity::{Enrolment, Identity},
     order::{Signer, SignerParts, Visitors},
@@ -130,7 +130,7 @@ fn new_custodians(ids: &[PersonId], screen: &mut Screen<'_>) -> Result<Vec<Custo
 }
 
 fn ask_passphrase(screen: &mut Screen<'_>, question: &str) -> Result<Secret, Failure> {
-    let hidden_input = Hidden::input()?;
+    let hidden_input = NoEcho::input()?;
     let typed = screen.ask(question)?;
     drop(hidden_input);
     screen.say("")?;

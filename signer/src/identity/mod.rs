@@ -18,8 +18,8 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
-    DurableFileError, Existing, KeySource, SealError, Sealer, Secret, SecretText,
-    hd::{Words, ed25519_key},
+    DurableFileError, IfExists, KeySource, SealError, Sealer, Secret, SecretText,
+    hd::{SeedPhrase, ed25519_key},
     own_program, write_durably,
 };
 use strongroom_transport::{TlsKey, listening};
@@ -140,7 +140,7 @@ impl Identity {
         directory: &Path,
         name: &str,
         passphrase: &Secret,
-        words: &Words,
+        words: &SeedPhrase,
     ) -> Result<Enrolment, IdentityError> {
         check_name(name)?;
         // The BIP 39 passphrase is empty, so the words are enough to restore the keys.
@@ -178,7 +178,7 @@ impl Identity {
             Some(SignerBuild { program: strongroom_domain::Digest(own_program()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
-        sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), Existing::Keep)?;
+        sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), IfExists::Keep)?;
         let enrolment = Enrolment {
             signer: self.signer,
             name: name.to_owned(),
@@ -189,7 +189,7 @@ impl Identity {
         };
         let mut json = serde_json::to_vec_pretty(&enrolment)?;
         json.push(b'\n');
-        write_durably(&directory.join(ENROLMENT_FILE), &json, Existing::Keep)?;
+        write_durably(&directory.join(ENROLMENT_FILE), &json, IfExists::Keep)?;
         Ok(enrolment)
     }
 

@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use ed25519_dalek::{Signature, VerifyingKey};
-use strongroom_secrets::{Existing, SealError, Secret, hd::Words};
+use strongroom_secrets::{IfExists, SealError, Secret, hd::SeedPhrase};
 use tempfile::tempdir;
 
 use super::{Enrolment, Identity, IdentityError};
@@ -34,7 +34,7 @@ fn an_identity_opens_with_its_enrolled_keys() {
 
 #[test]
 fn an_offline_signer_is_its_seed_words() {
-    let words = Words::of(&Secret::new(vec![7; 32])).unwrap();
+    let words = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap();
     let [home, elsewhere] = [tempdir().unwrap(), tempdir().unwrap()];
     let [enrolment, again] = [&home, &elsewhere].map(|directory| {
         Identity::create_offline(directory.path(), "zurich", &passphrase(), &words).unwrap()
@@ -95,7 +95,7 @@ fn a_truncated_identity_is_malformed() {
     let file = home.path().join("identity.sealed");
     let whole = identity.to_secret();
     let put = |bytes: &[u8]| {
-        sealer.seal_file(&file, super::CONTEXT, bytes, Existing::Replace).unwrap();
+        sealer.seal_file(&file, super::CONTEXT, bytes, IfExists::Replace).unwrap();
         Identity::open(home.path(), &passphrase()).err()
     };
     assert!(matches!(put(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));

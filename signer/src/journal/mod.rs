@@ -23,7 +23,7 @@ use std::{
 };
 
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_secrets::{Existing, sync_directory, write_durably};
+use strongroom_secrets::{IfExists, sync_directory, write_durably};
 use thiserror::Error;
 
 #[derive(Debug, Error)]
@@ -94,7 +94,7 @@ impl Journal {
     /// Creates an empty journal. Refuses if the file exists. [`Journal::open`] never creates one,
     /// so a lost file isn't mistaken for a new signer.
     pub fn create(path: &Path) -> Result<(), JournalError> {
-        write_durably(path, b"", Existing::Keep).map_err(|error| JournalError::Io {
+        write_durably(path, b"", IfExists::Keep).map_err(|error| JournalError::Io {
             step: "create",
             path: path.to_owned(),
             source: io::Error::other(error),

@@ -16,7 +16,7 @@ use strongroom_eventlog::{
     HashChain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, RawEntry, ExportReader, ExportWriter},
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use thiserror::Error;
 
 /// The maximum number of entries in a page of the copy.
@@ -94,7 +94,7 @@ pub struct OpenedLogCopy {
 impl LogCopy {
     /// Creates an empty copy. Refuses if the file exists.
     pub fn create(path: &Path) -> Result<(), LogCopyError> {
-        let created = write_durably(path, b"", Existing::Keep).map_err(io::Error::other);
+        let created = write_durably(path, b"", IfExists::Keep).map_err(io::Error::other);
         created.map_err(failure("create", path))
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use strongroom_secrets::{Existing, SealError, Sealer, Secret, SecretText, hd::Words};
+use strongroom_secrets::{IfExists, SealError, Sealer, Secret, SecretText, hd::SeedPhrase};
 
 use crate::{Failure, cosigner::Cosigner};
 
@@ -16,19 +16,19 @@ const CONTEXT: &str = "strongroom/offline-key/v1";
 pub fn store_key(
     directory: &Path,
     passphrase: &Secret,
-    words: &Words,
+    words: &SeedPhrase,
 ) -> Result<Cosigner, SealError> {
     let sealer = Sealer::create(directory, passphrase)?;
-    sealer.seal_file(&directory.join(FILE), CONTEXT, words.entropy().expose(), Existing::Keep)?;
+    sealer.seal_file(&directory.join(FILE), CONTEXT, words.entropy().expose(), IfExists::Keep)?;
     Ok(key_of(words))
 }
 
 pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
     let sealer = Sealer::open(directory, passphrase)?;
-    Ok(key_of(&Words::of(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
+    Ok(key_of(&SeedPhrase::of(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
 }
 
 /// The BIP 39 passphrase is empty, so the words are enough to restore the key.
-fn key_of(words: &Words) -> Cosigner {
+fn key_of(words: &SeedPhrase) -> Cosigner {
     Cosigner::of(words.seed(&SecretText::new(String::new())))
 }

@@ -14,7 +14,7 @@ use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
     wallet::{Utxo, OutPoint},
 };
-use strongroom_secrets::{SealError, Secret, SecretText, hd::Words};
+use strongroom_secrets::{SealError, Secret, SecretText, hd::SeedPhrase};
 use tempfile::TempDir;
 
 use super::{Review, open_key, store_key};
@@ -27,8 +27,8 @@ fn passphrase() -> Secret {
     Secret::new(b"correct horse battery staple".to_vec())
 }
 
-fn new_words() -> Words {
-    Words::of(&Secret::random(32)).unwrap()
+fn new_words() -> SeedPhrase {
+    SeedPhrase::of(&Secret::random(32)).unwrap()
 }
 
 fn cosigners() -> Vec<(TempDir, Cosigner)> {
@@ -147,7 +147,7 @@ fn the_same_words_restore_the_same_key() {
     let directory = TempDir::new().unwrap();
     let words = new_words();
     let key = store_key(directory.path(), &passphrase(), &words).unwrap();
-    let words = Words::parse(&words.to_text()).unwrap();
+    let words = SeedPhrase::parse(&words.to_text()).unwrap();
     let opened = open_key(directory.path(), &passphrase()).unwrap();
     let elsewhere = TempDir::new().unwrap();
     let restored = store_key(elsewhere.path(), &passphrase(), &words).unwrap();
@@ -183,7 +183,7 @@ fn keys_derived_from_a_seed_match_bip_32() {
 fn accounts_are_derived_like_in_other_wallets() {
     let directory = TempDir::new().unwrap();
     let words = format!("{} about", ["abandon"; 11].join(" "));
-    let words = Words::parse(&SecretText::new(words)).unwrap();
+    let words = SeedPhrase::parse(&SecretText::new(words)).unwrap();
     let key = store_key(directory.path(), &passphrase(), &words).unwrap();
     assert_eq!(key.fingerprint().unwrap().to_string(), "73c5da0a");
     let expression = key.expression("84h/0h/0h").unwrap().to_string();

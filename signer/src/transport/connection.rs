@@ -10,7 +10,7 @@ use std::{
 
 use rustls::{ServerConfig, ServerConnection};
 use strongroom_domain::charter::TlsPublicKey;
-use strongroom_transport::{Frame, Inbox, encode, explain_handshake, read_public_key};
+use strongroom_transport::{Frame, FrameDecoder, encode, explain_handshake, read_public_key};
 
 use super::server::Limits;
 
@@ -59,7 +59,7 @@ impl Connection {
 
     /// Waits for the next frames. The first byte must arrive within the idle limit, and the rest of
     /// a frame within the frame limit. Returns `None` if the other side has closed the connection.
-    pub(super) fn receive(&self, inbox: &mut Inbox) -> io::Result<Option<Vec<Frame>>> {
+    pub(super) fn receive(&self, inbox: &mut FrameDecoder) -> io::Result<Option<Vec<Frame>>> {
         let mut end = deadline(self.limits.idle)?;
         let mut partial = false;
         let mut chunk = [0; CHUNK_BYTES];
@@ -114,7 +114,7 @@ impl Connection {
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 
-    fn feed(&self, mut bytes: &[u8], inbox: &mut Inbox) -> io::Result<()> {
+    fn feed(&self, mut bytes: &[u8], inbox: &mut FrameDecoder) -> io::Result<()> {
         while !bytes.is_empty() {
             let mut tls = self.lock();
             tls.read_tls(&mut bytes)?;
@@ -126,7 +126,7 @@ impl Connection {
     }
 
     /// Moves decrypted bytes to the inbox. Returns `false` once the other side has closed.
-    fn decrypt(&self, inbox: &mut Inbox) -> io::Result<bool> {
+    fn decrypt(&self, inbox: &mut FrameDecoder) -> io::Result<bool> {
         let mut tls = self.lock();
         let open = match tls.reader().read_to_end(inbox.buffer()) {
             Ok(_) => false,

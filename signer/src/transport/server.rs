@@ -17,7 +17,7 @@ use std::{
 };
 
 use rustls::ServerConfig;
-use strongroom_transport::{Frame, Inbox};
+use strongroom_transport::{Frame, FrameDecoder};
 
 use super::{PinnedServers, connection::Connection};
 
@@ -159,7 +159,7 @@ impl Server {
                 return;
             }
         };
-        let mut inbox = Inbox::default();
+        let mut inbox = FrameDecoder::default();
         loop {
             match connection.receive(&mut inbox) {
                 Ok(Some(frames)) => {

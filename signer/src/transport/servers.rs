@@ -9,7 +9,7 @@ use std::{
 };
 
 use strongroom_domain::charter::TlsPublicKey;
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 
 const FILE: &str = "server";
 
@@ -83,7 +83,7 @@ impl PinnedServers {
     fn write(&self, keys: &[TlsPublicKey]) -> io::Result<()> {
         let lines: Vec<String> = keys.iter().map(TlsPublicKey::to_string).collect();
         let text = format!("{}\n", lines.join("\n"));
-        write_durably(&self.directory.join(FILE), text.as_bytes(), Existing::Replace)
+        write_durably(&self.directory.join(FILE), text.as_bytes(), IfExists::Replace)
             .map_err(io::Error::other)
     }
 }

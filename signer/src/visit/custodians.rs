@@ -8,7 +8,7 @@ use std::{
 };
 
 use strongroom_domain::PersonId;
-use strongroom_secrets::{Existing, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
+use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
 use thiserror::Error;
 
 use crate::{consumption::Consumptions, journal::JournalError};
@@ -93,7 +93,7 @@ pub fn entrust(
                 &folder.join(COPY_FILE),
                 &context,
                 passphrase.expose(),
-                Existing::Keep,
+                IfExists::Keep,
             )?;
         }
     }
@@ -265,7 +265,7 @@ mod tests {
         let [ann, ben, cat] = three();
         let sealer = Sealer::create(directory, &before).unwrap();
         let identity = directory.join("identity.sealed");
-        sealer.seal_file(&identity, "seed", seed.expose(), Existing::Keep).unwrap();
+        sealer.seal_file(&identity, "seed", seed.expose(), IfExists::Keep).unwrap();
         Journal::create(&directory.join("journal")).unwrap();
         let pair = [ann, ben];
         entrust(directory, &before, &pair).unwrap();

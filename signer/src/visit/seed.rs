@@ -6,7 +6,7 @@ use std::io;
 use sha2::{Digest, Sha256};
 use strongroom_secrets::{
     Secret, SecretText,
-    hd::{Words, WordsError},
+    hd::{SeedPhrase, SeedPhraseError},
 };
 use thiserror::Error;
 use zeroize::Zeroizing;
@@ -33,20 +33,20 @@ pub enum SeedSource {
 #[derive(Debug, Error)]
 pub enum SeedError {
     #[error(transparent)]
-    Words(#[from] WordsError),
+    Words(#[from] SeedPhraseError),
     #[error("the console can't be used: {0}")]
     Console(#[from] io::Error),
 }
 
 /// Returns new words after custodians have typed them back from the steel, or the words of an existing
 /// signer.
-pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<Words, SeedError> {
+pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     let entropy = match source {
         SeedSource::Machine => Secret::random(ENTROPY_BYTES),
         SeedSource::Dice => entropy_with_dice(screen)?,
         SeedSource::Steel => return ask_for_words(screen),
     };
-    let words = Words::of(&entropy)?;
+    let words = SeedPhrase::of(&entropy)?;
     loop {
         show_words(&words, screen)?;
         if ask_for_words(screen)?.entropy() == entropy {
@@ -83,7 +83,7 @@ fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
 }
 
 /// Wipes the screen once the custodians have stamped the words, so that they type from the steel.
-fn show_words(words: &Words, screen: &mut Screen<'_>) -> Result<(), SeedError> {
+fn show_words(words: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedError> {
     screen.say("\nStamp these words into steel, in this order:\n")?;
     for (number, word) in (1..).zip(words.to_text().expose().split(' ')) {
         screen.say(&format!("{number:>3}  {word}"))?;
@@ -94,10 +94,10 @@ fn show_words(words: &Words, screen: &mut Screen<'_>) -> Result<(), SeedError> {
 }
 
 /// Lets custodians type words until their checksum is right.
-fn ask_for_words(screen: &mut Screen<'_>) -> Result<Words, SeedError> {
+fn ask_for_words(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     loop {
         let line = screen.ask("Type all words from the steel, with spaces between them:")?;
-        match Words::parse(&SecretText::new(line.to_string())) {
+        match SeedPhrase::parse(&SecretText::new(line.to_string())) {
             Ok(words) => return Ok(words),
             Err(error) => screen.say(&error.to_string())?,
         }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     /// Returns the words, and everything that was on the screen.
-    fn words_from(source: SeedSource, typed: &str) -> (Result<Words, SeedError>, String) {
+    fn words_from(source: SeedSource, typed: &str) -> (Result<SeedPhrase, SeedError>, String) {
         let mut input = typed.as_bytes();
         let mut out = Vec::new();
         let words = words(source, &mut Screen::new(&mut input, &mut out));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     fn phrase(byte: u8) -> String {
-        Words::of(&Secret::new(vec![byte; ENTROPY_BYTES])).unwrap().to_text().expose().to_owned()
+        SeedPhrase::of(&Secret::new(vec![byte; ENTROPY_BYTES])).unwrap().to_text().expose().to_owned()
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::{
 };
 
 use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
-use strongroom_secrets::{Existing, KeySource, Reseal, SealError, Sealer, Secret};
+use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret};
 
 use super::{vault::TestVault, write_private};
 
@@ -31,7 +31,7 @@ fn is_unavailable<T>(result: &Result<T, SealError>) -> bool {
 fn sealed(home: &Path, source: &KeySource) -> (Sealer, PathBuf) {
     let sealer = Sealer::create_under(home, source).unwrap();
     let path = home.join("share-1-1.sealed");
-    sealer.seal_file(&path, CONTEXT, b"the share", Existing::Keep).unwrap();
+    sealer.seal_file(&path, CONTEXT, b"the share", IfExists::Keep).unwrap();
     (sealer, path)
 }
 
@@ -51,7 +51,7 @@ fn a_share_encrypted_with_vault_opens_when_vault_is_back() {
     vault.seal();
     assert!(is_unavailable(&sealer.open_file(&path, CONTEXT)));
     let unwritten = home.path().join("share-2-1.sealed");
-    let kept = sealer.seal_file(&unwritten, "other", b"x", Existing::Keep);
+    let kept = sealer.seal_file(&unwritten, "other", b"x", IfExists::Keep);
     assert!(is_unavailable(&kept) && !unwritten.exists());
     vault.unseal();
     assert!(opens(&sealer, &path));

@@ -10,7 +10,7 @@ use std::{
 
 use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::{charter::TlsPublicKey, protocol::SignerRequest};
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
 use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
@@ -24,7 +24,7 @@ fn last_words(home: &SignerHome, orders: &[SignerRequest]) -> String {
     let server = TlsKey::from_seed(&[7; 32]);
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
     fs::write(data.join("genesis"), home.genesis().to_string()).unwrap();
-    write_durably(&data.join("passphrase"), passphrase().expose(), Existing::Keep).unwrap();
+    write_durably(&data.join("passphrase"), passphrase().expose(), IfExists::Keep).unwrap();
     let config = "listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
     fs::write(data.join("signer.toml"), config).unwrap();
     // Without the trap, a signal would end the program. `timeout` ends one that wrongly goes on.

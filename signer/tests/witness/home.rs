@@ -14,7 +14,7 @@ use strongroom_domain_testkit::{
     names::{ANN, LOG, clock},
 };
 use strongroom_eventlog::NoteSignature;
-use strongroom_secrets::{Sealer, Secret, hd::Words};
+use strongroom_secrets::{Sealer, Secret, hd::SeedPhrase};
 use strongroom_signer::{
     consumption::Consumptions,
     follower::{Follower, JournalState, TrustAnchor},
@@ -45,7 +45,7 @@ fn offline_identity(
     name: &str,
     passphrase: &Secret,
 ) -> Result<Enrolment, IdentityError> {
-    let words = Words::of(&Secret::new(vec![7; 32])).unwrap();
+    let words = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap();
     Identity::create_offline(directory, name, passphrase, &words)
 }
 

@@ -14,7 +14,7 @@ use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::text,
 };
-use strongroom_secrets::{Existing, read_secret, write_durably};
+use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use strongroom_signer::{consumption::JournalRecord, journal::Journal};
 use strongroom_store::{Head, SqliteAudit};
@@ -68,7 +68,7 @@ fn propose_and_approve(strongroom: &Deployment) {
     let config = strongroom.root.join("proposer.toml");
     let token_file = desk.institution.initiator.token_file.display();
     let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
-    write_durably(&config, settings.as_bytes(), Existing::Keep).unwrap();
+    write_durably(&config, settings.as_bytes(), IfExists::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
     let proposed = identity(strongroom.desk.programs.cli(), &["propose", &public_keys], &config);
     desk.approve(&text(&proposed, "proposal"));

@@ -19,7 +19,7 @@ use strongroom_signer::identity::Identity;
 use strongroom_signer::journal::Journal;
 use strongroom_signer::log_copy::LogCopy;
 use strongroom_signer::order::{Signer, SignerParts};
-use strongroom_transport::{Frame, Inbox, encode};
+use strongroom_transport::{Frame, FrameDecoder, encode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -120,7 +120,7 @@ async fn converse(
     // Otherwise an answer can wait 40 ms, which is a long time for the simulated clock.
     socket.set_nodelay(true).ok()?;
     let mut stream = tls.accept(socket).await.ok()?;
-    let mut inbox = Inbox::default();
+    let mut inbox = FrameDecoder::default();
     let mut answers = FuturesUnordered::new();
     loop {
         tokio::select! {

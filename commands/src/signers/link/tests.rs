@@ -11,7 +11,7 @@ fn pair() -> (Link, DuplexStream) {
 
 /// Reads `count` requests as the peer, and returns their ids.
 async fn requests(peer: &mut DuplexStream, count: usize) -> Vec<u64> {
-    let mut inbox = Inbox::default();
+    let mut inbox = FrameDecoder::default();
     let mut ids = Vec::new();
     while ids.len() < count {
         assert_ne!(peer.read_buf(inbox.buffer()).await.unwrap(), 0);

@@ -7,7 +7,7 @@ mod slip10;
 mod words;
 
 pub use slip10::ed25519_key;
-pub use words::{Words, WordsError, check_words};
+pub use words::{SeedPhrase, SeedPhraseError, check_words};
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Checks the published vectors of BIP 39 and SLIP-10 (`tests/vectors/SOURCES.md`).
 
-use super::{Words, WordsError, check_words, ed25519_key};
+use super::{SeedPhrase, SeedPhraseError, check_words, ed25519_key};
 use crate::{Secret, SecretText};
 use std::fmt::Write;
 
@@ -45,9 +45,9 @@ fn words_and_seeds_match_bip_39() {
     let mut count = 0;
     for row in rows.lines() {
         let [entropy, words, seed] = row.split('|').collect::<Vec<_>>().try_into().unwrap();
-        let made = Words::of(&bytes(entropy)).unwrap();
+        let made = SeedPhrase::of(&bytes(entropy)).unwrap();
         assert_eq!(made.to_text().expose(), words);
-        let read = Words::parse(&text(words)).unwrap();
+        let read = SeedPhrase::parse(&text(words)).unwrap();
         assert_eq!(hex::encode(read.entropy().expose()), entropy);
         assert_eq!(hex::encode(read.seed(&text("TREZOR")).expose()), seed);
         count += 1;
@@ -62,32 +62,32 @@ fn words_are_read_in_any_case_and_spacing() {
         write!(shouted, "\tAbandon \n ").unwrap();
     }
     shouted.push_str(" ABOUT ");
-    assert_eq!(Words::parse(&text(&shouted)).unwrap().entropy().expose(), [0; 16]);
+    assert_eq!(SeedPhrase::parse(&text(&shouted)).unwrap().entropy().expose(), [0; 16]);
 }
 
 #[test]
 fn a_word_that_is_wrong_missing_or_unknown_is_refused() {
     let abandon = |count| vec!["abandon"; count].join(" ");
-    assert_eq!(Words::parse(&text(&abandon(12))).err(), Some(WordsError::Checksum));
-    assert_eq!(Words::parse(&text(&abandon(11))).err(), Some(WordsError::Count(11)));
+    assert_eq!(SeedPhrase::parse(&text(&abandon(12))).err(), Some(SeedPhraseError::Checksum));
+    assert_eq!(SeedPhrase::parse(&text(&abandon(11))).err(), Some(SeedPhraseError::Count(11)));
     let unknown = format!("{} abundon {}", abandon(4), abandon(7));
-    assert_eq!(Words::parse(&text(&unknown)).err(), Some(WordsError::Unknown(5)));
-    assert_eq!(Words::of(&Secret::new(vec![0; 31])).err(), Some(WordsError::Entropy(31)));
+    assert_eq!(SeedPhrase::parse(&text(&unknown)).err(), Some(SeedPhraseError::Unknown(5)));
+    assert_eq!(SeedPhrase::of(&Secret::new(vec![0; 31])).err(), Some(SeedPhraseError::Entropy(31)));
 }
 
 #[test]
 fn a_single_wrong_word_is_found() {
-    let right = Words::of(&Secret::new(vec![7; 32])).unwrap().to_text();
+    let right = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap().to_text();
     let fits = |entropy: &Secret| entropy.expose() == [7; 32];
     for place in [0, 11, 23] {
         let mut words: Vec<&str> = right.expose().split(' ').collect();
         words[place] = if words[place] == "zoo" { "zone" } else { "zoo" };
-        assert_eq!(Words::wrong_word(&text(&words.join(" ")), fits), Some(place + 1));
+        assert_eq!(SeedPhrase::wrong_word(&text(&words.join(" ")), fits), Some(place + 1));
         // An unknown word is found too, but two wrong words aren't.
         words[place] = "abundon";
-        assert_eq!(Words::wrong_word(&text(&words.join(" ")), fits), Some(place + 1));
+        assert_eq!(SeedPhrase::wrong_word(&text(&words.join(" ")), fits), Some(place + 1));
         words[(place + 3) % 24] = "abundon";
-        assert_eq!(Words::wrong_word(&text(&words.join(" ")), fits), None);
+        assert_eq!(SeedPhrase::wrong_word(&text(&words.join(" ")), fits), None);
     }
 }
 
@@ -95,11 +95,11 @@ fn a_single_wrong_word_is_found() {
 fn a_wrong_word_is_found_in_words_of_every_length() {
     for bytes in [16, 20, 24, 28, 32] {
         let secret = vec![0xa7; bytes];
-        let right = Words::of(&Secret::new(secret.clone())).unwrap().to_text();
+        let right = SeedPhrase::of(&Secret::new(secret.clone())).unwrap().to_text();
         let mut words: Vec<&str> = right.expose().split(' ').collect();
         words[5] = "abundon";
         let fits = |entropy: &Secret| entropy.expose() == secret;
-        assert_eq!(Words::wrong_word(&text(&words.join(" ")), fits), Some(6), "{bytes}");
+        assert_eq!(SeedPhrase::wrong_word(&text(&words.join(" ")), fits), Some(6), "{bytes}");
     }
-    assert_eq!(Words::wrong_word(&text("abandon"), |_| true), None);
+    assert_eq!(SeedPhrase::wrong_word(&text("abandon"), |_| true), None);
 }

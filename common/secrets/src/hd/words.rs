@@ -11,7 +11,7 @@ const MAX_WORDS: usize = 24;
 
 /// Why words are refused. Contains positions, never words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Failure)]
-pub enum WordsError {
+pub enum SeedPhraseError {
     #[error("there are {0} words: expected 12, 15, 18, 21 or 24")]
     Count(usize),
     /// The position is counted from 1.
@@ -38,17 +38,17 @@ pub fn check_words(hash: &[u8; 32]) -> String {
 }
 
 /// A mnemonic.
-pub struct Words(Mnemonic);
+pub struct SeedPhrase(Mnemonic);
 
-impl Words {
-    pub fn of(entropy: &Secret) -> Result<Self, WordsError> {
+impl SeedPhrase {
+    pub fn of(entropy: &Secret) -> Result<Self, SeedPhraseError> {
         Mnemonic::from_entropy(entropy.expose())
             .map(Self)
-            .map_err(|_size| WordsError::Entropy(entropy.len()))
+            .map_err(|_size| SeedPhraseError::Entropy(entropy.len()))
     }
 
     /// Ignores case and extra spaces.
-    pub fn parse(text: &SecretText) -> Result<Self, WordsError> {
+    pub fn parse(text: &SecretText) -> Result<Self, SeedPhraseError> {
         let text = normalized(text);
         Mnemonic::parse_in_normalized(Language::English, &text).map(Self).map_err(explain)
     }
@@ -107,11 +107,11 @@ fn normalized(text: &SecretText) -> Zeroizing<String> {
     normalized
 }
 
-fn explain(error: Error) -> WordsError {
+fn explain(error: Error) -> SeedPhraseError {
     match error {
-        Error::BadWordCount(count) => WordsError::Count(count),
-        Error::UnknownWord(place) => WordsError::Unknown(place.saturating_add(1)),
-        Error::InvalidChecksum | Error::AmbiguousLanguages(_) => WordsError::Checksum,
-        Error::BadEntropyBitCount(bits) => WordsError::Entropy(bits / 8),
+        Error::BadWordCount(count) => SeedPhraseError::Count(count),
+        Error::UnknownWord(place) => SeedPhraseError::Unknown(place.saturating_add(1)),
+        Error::InvalidChecksum | Error::AmbiguousLanguages(_) => SeedPhraseError::Checksum,
+        Error::BadEntropyBitCount(bits) => SeedPhraseError::Entropy(bits / 8),
     }
 }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
-use strongroom_cli::{Say, read_file};
+use strongroom_cli::{CliOutput, read_file};
 use strongroom_domain::PersonId;
-use strongroom_secrets::{Existing, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, make_private_folder, write_durably};
 use strongroom_service::clock;
 use uuid::Uuid;
 
@@ -44,7 +44,7 @@ pub(super) enum CaseCommand {
 }
 
 impl CaseCommand {
-    pub(super) fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Attach { case, file, person } => {
                 let desk = config.desk(Some(&config.log_for(*person)?))?;
@@ -67,14 +67,14 @@ fn export(
     case_id: Uuid,
     person: PersonId,
     out: &Path,
-    say: &mut Say<'_>,
+    say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let desk = config.desk(Some(&config.log_for(person)?))?;
     let store = &desk.store;
     let case = Cases { desk: &desk, person, now: clock::now() }.read(case_id)?;
     make_private_folder(out)?;
     let write_file =
-        |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, Existing::Keep);
+        |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, IfExists::Keep);
     for (_at, _commitment, entry) in &case.entries {
         if let CaseEvent::Attached { document, .. } = &entry.event
             && let Some(record) = store.find(*document)?

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use serde_json::json;
-use strongroom_cli::{Say, read_file};
+use strongroom_cli::{CliOutput, read_file};
 
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{
@@ -59,7 +59,7 @@ enum ListsCommand {
 }
 
 impl ComplianceCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = || Config::read(&self.config);
         match &self.topic {
             ComplianceTopic::Serve => serve(&config()?),

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
+use strongroom_cli::{ExtraUserConfigFile, CliOutput, parse_label, read_file, read_json};
 use strongroom_domain::{
     ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::LogLocation;
 
@@ -123,7 +123,7 @@ fn purpose(text: &str) -> Result<Purpose, String> {
 }
 
 impl DataCommand {
-    pub(super) fn run(&self, config_file: &Path, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, config_file: &Path, say: &mut CliOutput<'_>) -> Result<()> {
         // Officers sign on their own computers, which don't have this file.
         let config = || Config::read(config_file);
         match self {
@@ -146,7 +146,7 @@ impl DataCommand {
 }
 
 impl Add {
-    fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         let subject = self.subject.unwrap_or_else(|| self.client.into());
         let now = clock::now();
         let purpose = self.purpose;
@@ -169,7 +169,7 @@ impl Add {
 
 /// Prints the entries of sanctions lists with names like the subject's. Leaves out those of which officers have said
 /// that they are somebody else.
-fn names(config: &Config, subject: SubjectId, reader: PersonId, say: &mut Say<'_>) -> Result<()> {
+fn names(config: &Config, subject: SubjectId, reader: PersonId, say: &mut CliOutput<'_>) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let desk = config.desk(Some(&log_copy))?;
     desk.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
@@ -184,7 +184,7 @@ fn export(
     subject: SubjectId,
     reader: PersonId,
     out: &Path,
-    say: &mut Say<'_>,
+    say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let desk = config.desk(Some(&log_copy))?;
@@ -207,7 +207,7 @@ fn export(
 }
 
 impl Sign {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let order: Order = read_json(&self.order)?;
         let config = self.user_config.read()?;
         let person = config.person_id()?;
@@ -217,13 +217,13 @@ impl Sign {
         let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
         let signature = OrderSignature { person, key, evidence };
-        write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, Existing::Keep)?;
+        write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, IfExists::Keep)?;
         Ok(())
     }
 }
 
 impl CarryOut {
-    fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         let order: Order = read_json(&self.order)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<Vec<OrderSignature>, _>>()?;
@@ -237,7 +237,7 @@ impl CarryOut {
 
 /// Reads a restored backup with the keys of this server. If all of it is readable, the server needn't keep the keys
 /// that only older backups need. Without them, nobody can read there what was erased since.
-fn check(config: &Config, backup: &LogLocation, say: &mut Say<'_>) -> Result<()> {
+fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Result<()> {
     ensure!(
         *backup != config.private()?,
         "this is the server's own database: name a restored backup"

@@ -10,9 +10,9 @@ use clap::{Args, Subcommand};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::json;
 use strongroom_chains::parse_address;
-use strongroom_cli::{Say, read_json};
+use strongroom_cli::{CliOutput, read_json};
 use strongroom_domain::{Address, Asset, ClientId, Network, TransferId};
-use strongroom_secrets::{Existing, read_secret, write_durably};
+use strongroom_secrets::{IfExists, read_secret, write_durably};
 
 use crate::{
     Desk,
@@ -93,7 +93,7 @@ impl ClientAddress {
 }
 
 impl TravelCommand {
-    pub(super) fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         let desk = config.desk(None)?;
         let travel =
             || config.travel_rule.as_ref().context("the configuration has no [travel_rule]");
@@ -132,7 +132,7 @@ impl TravelCommand {
 }
 
 impl PayeeArguments {
-    fn run(&self, desk: &Desk, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, desk: &Desk, say: &mut CliOutput<'_>) -> Result<()> {
         let client = self.client_address.client;
         let request = PayeeRequest {
             network: self.client_address.network,
@@ -149,12 +149,12 @@ impl PayeeArguments {
 }
 
 /// Self-signed, because others only compare its key.
-fn certificate(travel: &TravelConfig, say: &mut Say<'_>) -> Result<()> {
+fn certificate(travel: &TravelConfig, say: &mut CliOutput<'_>) -> Result<()> {
     let host = travel.host.split(':').next().unwrap_or_default().to_owned();
     let key = KeyPair::generate()?;
     let certificate = CertificateParams::new(vec![host])?.self_signed(&key)?;
-    write_durably(&travel.key, key.serialize_pem().as_bytes(), Existing::Keep)?;
-    write_durably(&travel.certificate, certificate.pem().as_bytes(), Existing::Keep)?;
+    write_durably(&travel.key, key.serialize_pem().as_bytes(), IfExists::Keep)?;
+    write_durably(&travel.certificate, certificate.pem().as_bytes(), IfExists::Keep)?;
     let tls_identity = Post::new(certificate.pem().as_bytes(), &read_secret(&travel.key)?);
     let tls_key = tls_identity.map_err(failed)?.tls_key();
     say.json(&json!({

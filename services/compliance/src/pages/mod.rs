@@ -24,7 +24,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::Failure,
-    rest::{Entrance, Problem, limits::time, signing_in, system::protect},
+    rest::{SignInState, Problem, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
 use strongroom_console::{
@@ -54,7 +54,7 @@ const SECTIONS: &[(&str, &str)] = &[
 /// What these pages need. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Site {
-    pub(crate) entrance: Entrance,
+    pub(crate) entrance: SignInState,
     pub(crate) custody: Custody,
     pub(crate) desk: Desk,
     /// The custody server's origin, to which requests for its pages are redirected.
@@ -64,7 +64,7 @@ pub(crate) struct Site {
     pub(crate) list_entries: Arc<ListEntries>,
 }
 
-impl FromRef<Site> for Entrance {
+impl FromRef<Site> for SignInState {
     fn from_ref(site: &Site) -> Self {
         site.entrance.clone()
     }

@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 use strongroom_domain::{Digest, SubjectId, Timestamp, subjects::Purpose};
-use strongroom_secrets::{Existing, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, make_private_folder, write_durably};
 
 /// Who gets records, such as an auditor or an authority.
 #[derive(Clone, Copy)]
@@ -70,7 +70,7 @@ impl Store {
         }
         let export = json!({ "subject": subject, "kept": kept, "records": records });
         let text = format!("{export:#}");
-        write_durably(&out.join("subject.json"), text.as_bytes(), Existing::Keep)?;
+        write_durably(&out.join("subject.json"), text.as_bytes(), IfExists::Keep)?;
         Ok(records.len())
     }
 
@@ -97,7 +97,7 @@ impl Store {
             let note = Record::json(head.subject, purpose, Kind::Disclosure, now, &disclosure)?;
             self.add(client, &note, now)?;
             let path = out.join(commitment.to_string());
-            write_durably(&path, bytes.expose(), Existing::Replace)?;
+            write_durably(&path, bytes.expose(), IfExists::Replace)?;
         }
         Ok(())
     }
@@ -109,6 +109,6 @@ fn content(record: &Record, commitment: Digest, out: &Path) -> Result<Value, Sto
         return record.read();
     }
     let name = format!("{commitment}.document");
-    write_durably(&out.join(&name), &record.content, Existing::Replace)?;
+    write_durably(&out.join(&name), &record.content, IfExists::Replace)?;
     Ok(json!({ "file": name }))
 }

@@ -7,11 +7,11 @@ use serde::Deserialize;
 use strongroom_api::{
     config::{Limits, SignInConfig},
     connections::Serving,
-    rest::{Entrance, RateLimits},
+    rest::{SignInState, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
-use strongroom_credentials::Program;
-use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
+use strongroom_credentials::ServiceKind;
+use strongroom_secrets::{IfExists, Sealer, Secret, write_durably};
 use strongroom_service::{clock, state::ServerState};
 use tokio::{net::TcpListener, sync::watch};
 
@@ -58,7 +58,7 @@ pub(super) async fn open(
     let log = custody.log();
     let served_mark = config.data.join(SERVED_MARK);
     let parts = SignInParts {
-        program: Program::Compliance,
+        program: ServiceKind::Compliance,
         state,
         sealer,
         charter: CharterFacts::new(move |see| log.read(see)),
@@ -70,13 +70,13 @@ pub(super) async fn open(
     let sign_in = SignIn::open(&SignInConfig { origin, trusted_proxies }, listen, parts).await;
     let sign_in = Arc::new(sign_in.map_err(failed)?);
     // Written after the state was first used, so that a crash in the first start ends no invitations.
-    write_durably(&served_mark, b"", Existing::Replace)?;
+    write_durably(&served_mark, b"", IfExists::Replace)?;
     // Browsers send a host's cookies to all its ports, so each server would get the other one's sessions.
     sign_in.site().require_other_host(&config.server).map_err(failed)?;
     let rates = Arc::new(RateLimits::new(&Limits::default()));
     let name = config.travel_rule.as_ref().map(|travel| travel.name.to_string());
     Ok(Site {
-        entrance: Entrance { sign_in, rates },
+        entrance: SignInState { sign_in, rates },
         custody,
         desk,
         server: config.server.trim_end_matches('/').into(),

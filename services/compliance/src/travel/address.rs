@@ -8,7 +8,7 @@ use std::path::Path;
 use strongroom_domain::{
     Address, ClientId, Date, Digest, Network, PersonId, SubjectId, clearance::ScreeningSubject,
 };
-use strongroom_secrets::{DurableFileError, Existing, Secret, read_secret, write_durably};
+use strongroom_secrets::{DurableFileError, IfExists, Secret, read_secret, write_durably};
 use uuid::Uuid;
 
 /// Begins every travel address.
@@ -86,7 +86,7 @@ impl Ids {
         OsRng.fill_bytes(&mut random);
         // As text, because a secret file ends at a line feed.
         let text = Digest(random).to_string();
-        write_durably(&path, text.as_bytes(), Existing::Keep)?;
+        write_durably(&path, text.as_bytes(), IfExists::Keep)?;
         Ok(Self(Secret::new(text.into_bytes())))
     }
 

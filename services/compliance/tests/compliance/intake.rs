@@ -13,7 +13,7 @@ use std::{
 };
 use strongroom_api::{
     config::{Limits, SignInConfig},
-    rest::{Entrance, RateLimits},
+    rest::{SignInState, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
 use strongroom_chains_testkit::{
@@ -29,7 +29,7 @@ use strongroom_compliance::{
     private::{Kind, Person, Record},
     travel::Holder,
 };
-use strongroom_credentials::Program;
+use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
     charter::Role,
@@ -69,7 +69,7 @@ struct IntakeServer {
 }
 
 /// The sign-in of a server that started long ago, because a new one refuses signatures for ten seconds.
-async fn entrance(vasp: &VaspServers, address: SocketAddr) -> Entrance {
+async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let folder = vasp.folder.path().join("sign-in");
     let passphrase = Secret::new(b"correct horse battery staple".to_vec());
     let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase).unwrap());
@@ -83,7 +83,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> Entrance {
     let time =
         move || if is_running.load(Ordering::SeqCst) { clock::now() } else { Timestamp::EPOCH };
     let parts = SignInParts {
-        program: Program::Compliance,
+        program: ServiceKind::Compliance,
         state,
         sealer,
         charter: CharterFacts::new(move |see| log.read(see)),
@@ -93,7 +93,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> Entrance {
     let config = SignInConfig { origin: None, trusted_proxies: None };
     let sign_in = Arc::new(SignIn::open(&config, address, parts).await.unwrap());
     has_started.store(true, Ordering::SeqCst);
-    Entrance { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }
+    SignInState { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }
 }
 
 /// The headers with which a machine signs a request to this URL.

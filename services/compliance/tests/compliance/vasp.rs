@@ -57,7 +57,7 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, CLIENT, MAKER, clock, key_of, label, sign},
 };
 use strongroom_observer::{ConnectionSettings, CustodyConnection};
-use strongroom_secrets::{Existing, Secret, WrappingPassphrase, write_durably};
+use strongroom_secrets::{IfExists, Secret, WrappingPassphrase, write_durably};
 use strongroom_store::LogLocation;
 use strongroom_store_testkit::run_binary;
 use tempfile::TempDir;
@@ -333,7 +333,7 @@ impl VaspServers {
         let genesis = self.ledger.lock().await.history[0].head.leaf;
         let data = self.folder.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();
-        write_durably(&data.join("passphrase"), PASSPHRASE, Existing::Replace).unwrap();
+        write_durably(&data.join("passphrase"), PASSPHRASE, IfExists::Replace).unwrap();
         let settings = format!(
             "data = \"{}\"\nserver = \"https://custody.example\"\ngenesis = \"{genesis}\"\n\
              machine = \"{SERVER}\"\nkey = \"key\"\npassphrase_file = \"passphrase\"\n",

@@ -12,8 +12,8 @@ use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::{Say, card::write_public, read_file, wait_for};
-use strongroom_secrets::{Existing, Sealer, make_private_folder, read_secret, write_durably};
+use strongroom_cli::{CliOutput, card::write_public, read_file, wait_for};
+use strongroom_secrets::{IfExists, Sealer, make_private_folder, read_secret, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
@@ -48,7 +48,7 @@ pub(super) struct BackUpServer {
 impl BackUpServer {
     /// Files and state are read before the log and written after it. So the backup's checkpoint, scan cursors and webhook
     /// positions are never ahead of its log, not even after a crash, and a folder with another history keeps everything that it has.
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let directory = DataDirectory::open(&config.data)?;
         let sealer = Arc::new(directory.sealer(&read_secret(&config.passphrase_file)?)?);
@@ -78,12 +78,12 @@ impl BackUpServer {
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
             backup_state(&backup, &sealer).await?.mirror(&state).await?;
             for (name, content) in &files {
-                write_durably(&self.folder.join(name), content, Existing::Replace)?;
+                write_durably(&self.folder.join(name), content, IfExists::Replace)?;
             }
             let added = head.position.get().saturating_sub(before);
             Ok(json!({ "backup": self.folder, "added": added, "head": head }))
         })?;
-        write_durably(&directory.last_backup(), b"", Existing::Replace)?;
+        write_durably(&directory.last_backup(), b"", IfExists::Replace)?;
         say.json(&report)
     }
 }
@@ -98,7 +98,7 @@ pub(super) struct RestoreServer {
 
 impl RestoreServer {
     /// Each step only adds what is missing, so after a crash or an error the command can be repeated.
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         self.restore_configuration()?;
         // The directory must exist before the command becomes its owner, which reading the configuration again does.
         make_private_folder(&Config::read(&self.config.config)?.data)?;
@@ -147,7 +147,7 @@ impl RestoreServer {
             write_public(
                 path,
                 &read_unless_link(&self.folder.join(CONFIGURATION))?,
-                Existing::Keep,
+                IfExists::Keep,
             )?;
         }
         Ok(())
@@ -217,7 +217,7 @@ fn add_missing_files(files: &BTreeMap<String, Vec<u8>>, folder: &Path) -> Result
     for (name, content) in files {
         let path = folder.join(name);
         if !path.try_exists()? {
-            write_durably(&path, content, Existing::Keep)?;
+            write_durably(&path, content, IfExists::Keep)?;
         }
     }
     Ok(())

@@ -9,12 +9,12 @@ use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::{
-    access::{Bounds, Grant, Tokens},
+    access::{ApiTokenScope, Grant, ApiTokens},
     config::Config,
     names,
 };
 use strongroom_cli::{
-    Say,
+    CliOutput,
     card::write_public,
     charter::{DraftFile, SignatureFile},
     read_json, read_text, wait_for,
@@ -24,7 +24,7 @@ use strongroom_domain::{
     Actor, Command, Digest,
     charter::{CharterInForce, Founded, LogPin},
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::{Position, Record};
 
@@ -74,7 +74,7 @@ pub(crate) struct FoundInstitution {
 }
 
 impl CharterCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(say),
             Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
@@ -84,7 +84,7 @@ impl CharterCommand {
 }
 
 impl Draft {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         // Root keeps its rights here, because it writes nothing into the data directory, and the cards may be its own.
         let config = Config::read(&self.config.config)?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
@@ -94,7 +94,7 @@ impl Draft {
         let folder = path.parent().unwrap_or(Path::new("."));
         let drafted = CharterSpec::parse(&specification)?.draft(folder, log_keys)?;
         let file = DraftFile { charter: drafted.charter, names: drafted.card_names };
-        write_public(&self.out, &serde_json::to_vec_pretty(&file)?, Existing::Replace)?;
+        write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.json(&json!({
             "draft": self.out,
             "log": file.charter.log,
@@ -105,7 +105,7 @@ impl Draft {
 }
 
 impl FoundInstitution {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
@@ -120,7 +120,7 @@ impl FoundInstitution {
         let genesis = wait_for(create_log(&config, &draft, &signatures))?;
         // Last, because systemd starts the server when this file appears.
         let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
-        write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), Existing::Replace)?;
+        write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), IfExists::Replace)?;
         say.json(&json!({ "genesis": genesis, "pin": pin }))
     }
 }
@@ -154,9 +154,9 @@ async fn create_log(
         names::replace(&state, &draft.names).await?;
         for (token, approver) in tokens {
             let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
-            let bounds = Bounds { expires_at, ..Bounds::default() };
+            let bounds = ApiTokenScope { expires_at, ..ApiTokenScope::default() };
             let grant = Grant { person: approver.id, roles: approver.roles.clone(), bounds };
-            Tokens(state.clone()).admit(&token, grant, clock::now()).await?;
+            ApiTokens(state.clone()).admit(&token, grant, clock::now()).await?;
         }
     }
     let records = log.read_from(Position::FIRST, 1).await?;

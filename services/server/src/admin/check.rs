@@ -5,7 +5,7 @@ use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use strongroom_api::config::Config;
-use strongroom_cli::{Say, wait_for};
+use strongroom_cli::{CliOutput, wait_for};
 use strongroom_http::direct_client;
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::free_disk_bytes;
@@ -37,7 +37,7 @@ pub(crate) struct ServerCheck {
 
 /// Prints a line for each check, and counts those that failed.
 struct Checklist<'a, 'b> {
-    say: &'a mut Say<'b>,
+    say: &'a mut CliOutput<'b>,
     failures: u32,
 }
 
@@ -62,7 +62,7 @@ impl Checklist<'_, '_> {
 }
 
 impl ServerCheck {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         // A child that runs as the server's user could be taken over by that user, with root's terminal.
         let clock = clock();
         let config = self.config.read()?;

@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use strongroom_api::{access::Tokens, config::Config};
+use strongroom_api::{access::ApiTokens, config::Config};
 use strongroom_cli::wait_for;
 use strongroom_domain::policy::{FindingKind, lint, lint_observers};
 use strongroom_rpc::NodeConfig;
@@ -81,7 +81,7 @@ fn passphrase(file: &Path, data: &Path) -> Result<String> {
 async fn tokens(config: &Config) -> Result<String> {
     let now = clock::now();
     let mut warnings = Vec::new();
-    for listed in Tokens(server_state(config).await?).list().await? {
+    for listed in ApiTokens(server_state(config).await?).list().await? {
         let bounds = &listed.record.grant.bounds;
         if listed.record.revoked_at.is_some() || bounds.has_expired(now) {
             continue;

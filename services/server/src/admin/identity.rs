@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::Say;
+use strongroom_cli::CliOutput;
 use strongroom_domain::Digest;
 use strongroom_secrets::{KeySource, Reseal, read_new_passphrase, read_secret};
 
@@ -30,7 +30,7 @@ pub(crate) enum IdentityCommand {
 }
 
 impl IdentityCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Renew(server) => renew(&server.read()?, say),
             Self::Reseal { to, server } => reseal(&server.read()?, to, say),
@@ -39,7 +39,7 @@ impl IdentityCommand {
 }
 
 /// Prints what signers' operators pin, and what approvers compare with their statement.
-fn renew(config: &Config, say: &mut Say<'_>) -> Result<()> {
+fn renew(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;
     say.json(&json!({
@@ -50,7 +50,7 @@ fn renew(config: &Config, say: &mut Say<'_>) -> Result<()> {
 }
 
 /// After a crash here, the same command finishes the change.
-fn reseal(config: &Config, new_passphrase_file: &Path, say: &mut Say<'_>) -> Result<()> {
+fn reseal(config: &Config, new_passphrase_file: &Path, say: &mut CliOutput<'_>) -> Result<()> {
     let old_key = KeySource::passphrase(&read_secret(&config.passphrase_file)?);
     let new_key = KeySource::passphrase(&read_new_passphrase(new_passphrase_file)?);
     let files = Reseal::begin(&config.data, &old_key, &new_key)?.finish()?;

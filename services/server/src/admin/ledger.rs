@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
-use strongroom_cli::{Say, wait_for};
+use strongroom_cli::{CliOutput, wait_for};
 use strongroom_eventlog::export::ExportWriter;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
@@ -35,7 +35,7 @@ pub(crate) enum LedgerCommand {
 }
 
 impl LedgerCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Copy(copy) => copy.run(say),
             Self::Export(export) => export.run(say),
@@ -71,7 +71,7 @@ pub(crate) struct CopyLog {
 }
 
 impl CopyLog {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let source_location = log::location(&self.from)?;
         let target_location = log::location(&self.to)?;
         // SQLite creates files beside a log, which the server couldn't open if they were root's.
@@ -108,7 +108,7 @@ pub(crate) struct Export {
 }
 
 impl Export {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.to)?;
         let mut writer = ExportWriter::new(BufWriter::new(out.file()));
         let show_progress = progress("exported");
@@ -139,7 +139,7 @@ pub(crate) struct Recover {
 }
 
 impl Recover {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let directory = DataDirectory::open(&config.data)?;
         let report = wait_for(async {

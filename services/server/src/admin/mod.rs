@@ -27,7 +27,7 @@ use clap::{Args, Parser, Subcommand};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::names::{self, Contact, Contacts};
-use strongroom_cli::{Say, explain_refusal, log_warnings, read_json, wait_for};
+use strongroom_cli::{CliOutput, explain_refusal, log_warnings, read_json, wait_for};
 use strongroom_domain::{PersonId, policy::Label};
 use strongroom_store::OpenError;
 
@@ -82,7 +82,7 @@ enum Command {
 
 impl ServerArguments {
     /// Runs the command. Its error is a message for the administrator.
-    pub fn run(self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
         if matches!(self.command, Command::Ledger(_) | Command::Restore(_)) {
             log_warnings();
         }
@@ -97,7 +97,7 @@ impl ServerArguments {
 }
 
 impl Command {
-    fn run(self, say: &mut Say<'_>) -> Result<()> {
+    fn run(self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Setup(setup) => setup.run(say),
             Self::Check(check) => check.run(say),
@@ -135,7 +135,7 @@ enum NameOrContact {
 }
 
 impl StoreNames {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let people: BTreeMap<PersonId, NameOrContact> = read_json(&self.file)?;
         let config = self.config.read()?;
         let replace = |contacts: &mut Contacts| {

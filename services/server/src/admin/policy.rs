@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_cli::{
-    Say,
+    CliOutput,
     policy::{print_findings, read_policy},
     policy_file,
 };
@@ -23,7 +23,7 @@ pub(crate) enum PolicyCommand {
 }
 
 impl PolicyCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show(config) => show(config, say),
             Self::Lint(files) => files.lint(say),
@@ -32,7 +32,7 @@ impl PolicyCommand {
     }
 }
 
-fn show(config: &ServerConfigFile, say: &mut Say<'_>) -> Result<()> {
+fn show(config: &ServerConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
     let state = log::state(&config.read()?)?;
     let policy = &state.charter.in_force()?.policy;
     say.text(&format!("# Version {} of the policy.\n", policy.version))?;
@@ -48,14 +48,14 @@ pub(crate) struct PolicyAndLog {
 }
 
 impl PolicyAndLog {
-    fn lint(&self, say: &mut Say<'_>) -> Result<()> {
+    fn lint(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let state = log::state(&self.config.read()?)?;
         let charter = state.charter.in_force()?;
         print_findings(&policy, &charter.groups(), Some(charter.observers().count()), say)
     }
 
-    fn dry_run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn dry_run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let mut requests = 0_u64;
         let mut differing = 0_u64;

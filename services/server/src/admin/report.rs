@@ -9,12 +9,12 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{ExtraUserConfigFile, Say};
+use strongroom_cli::{ExtraUserConfigFile, CliOutput};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 
 use crate::admin::{ServerConfigFile, config_file::check_output_folder, log::walk};
@@ -59,7 +59,7 @@ pub(crate) struct ReportExport {
 }
 
 impl ReportCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Lint { controls } => {
                 let (controls, errors) = read_controls(controls);
@@ -76,7 +76,7 @@ impl ReportCommand {
 }
 
 impl ReportExport {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         if self.from >= self.to || self.to > clock::now() {
             return Err(not_written("the period must have begun before it ended, and be over"));
         }
@@ -98,7 +98,7 @@ impl ReportExport {
         let text = statement::evidence(audited.state().charter.in_force()?.log, digest);
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
-        write_durably(&self.out.join("report.signature"), &line, Existing::Keep)?;
+        write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;
         say.json(&json!({ "folder": self.out, "sha256": digest }))
     }
 }

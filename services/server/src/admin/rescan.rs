@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::scan_cursors::ScanCursors;
-use strongroom_cli::{Say, wait_for};
+use strongroom_cli::{CliOutput, wait_for};
 use strongroom_domain::Network;
 
 use crate::admin::{ServerConfigFile, log};
@@ -22,7 +22,7 @@ pub(crate) struct Rescan {
 }
 
 impl Rescan {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let network = self.network;
         let node = config.nodes.iter().find(|node| node.network == network);

@@ -18,7 +18,7 @@ use indicatif::ProgressBar;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_chains::wallet_lines;
-use strongroom_cli::{ExtraUserConfigFile, Say, cant_write, wait_for};
+use strongroom_cli::{ExtraUserConfigFile, CliOutput, cant_write, wait_for};
 use strongroom_domain::{
     Bytes, Event, LogId, RecordedEntry, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
@@ -27,7 +27,7 @@ use strongroom_eventlog::{
     Digest,
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
-use strongroom_secrets::{Existing, make_private_folder, read_secret, write_durably};
+use strongroom_secrets::{IfExists, make_private_folder, read_secret, write_durably};
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
@@ -93,7 +93,7 @@ struct SealedEpoch {
 }
 
 impl ReservesCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Hide(config) => hide(&config.read()?, say),
             Self::Export(export) => export.run(say),
@@ -108,7 +108,7 @@ fn log_keys(config: &Config) -> Result<OpenLogKeys> {
     Ok(keys)
 }
 
-fn hide(config: &Config, say: &mut Say<'_>) -> Result<()> {
+fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let keys = log_keys(config)?;
     let mut owed = EpochClaims::default();
     let audited = walk(config, |before, recorded, _| {
@@ -135,7 +135,7 @@ fn hide(config: &Config, say: &mut Say<'_>) -> Result<()> {
 }
 
 impl ReservesExport {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let server_client = self.user_config.read()?.connect()?;
         let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
         let config = self.config.read()?;
@@ -295,7 +295,7 @@ fn write_commitments(
     let written = fs::read_to_string(&path).unwrap_or_default();
     let done = amounts.commitments.count_valid(written.lines());
     let valid: String = written.lines().take(done).flat_map(|line| [line, "\n"]).collect();
-    write_durably(&path, valid.as_bytes(), Existing::Replace)?;
+    write_durably(&path, valid.as_bytes(), IfExists::Replace)?;
     let wrong = |source| cant_write(&path, source);
     let mut ranges = OpenOptions::new().append(true).open(&path).map_err(wrong)?;
     let count = |proofs: usize| u64::try_from(proofs).unwrap_or(u64::MAX);

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{Say, read_json, wait_for};
+use strongroom_cli::{CliOutput, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     Actor, Command, Head,
@@ -60,7 +60,7 @@ pub(crate) struct Apply {
 }
 
 impl ResumptionCommand {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(say),
             Self::Apply(apply) => apply.run(say),
@@ -69,7 +69,7 @@ impl ResumptionCommand {
 }
 
 impl Draft {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let out = OutputFile::create(&self.out)?;
         let config = self.config.read()?;
         let resumption = wait_for(async {
@@ -93,7 +93,7 @@ impl Draft {
 impl Apply {
     /// The certificate is written before it is recorded. After a crash in between, move the file away and
     /// repeat the command.
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let resumption: Resumption = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<_>>()?;

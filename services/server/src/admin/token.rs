@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
-    access::{Bounds, Grant, Tokens, network, role_of},
+    access::{ApiTokenScope, Grant, ApiTokens, network, role_of},
     config::Config,
 };
-use strongroom_cli::{Say, wait_for};
-use strongroom_credentials::TokenId;
+use strongroom_cli::{CliOutput, wait_for};
+use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
     Aggregate as _, ClientId, Event, PersonId, RecordedEntry, Refusal, ErrorCode, Timestamp,
     charter::{Charter, Role},
@@ -84,7 +84,7 @@ fn parse_role(text: &str) -> Result<Role, String> {
 }
 
 impl TokenCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Issue(issue) => {
                 let out = OutputFile::create(&issue.out)?;
@@ -95,26 +95,26 @@ impl TokenCommand {
             Self::Revoke { config, token } => {
                 let config = config.read()?;
                 wait_for(async {
-                    Tokens(server_state(&config).await?).revoke(token, clock::now()).await?;
+                    ApiTokens(server_state(&config).await?).revoke(token, clock::now()).await?;
                     say.json(&json!({ "revoked": token }))
                 })
             }
             Self::List(config) => {
                 let config = config.read()?;
-                wait_for(async { say.json(&Tokens(server_state(&config).await?).list().await?) })
+                wait_for(async { say.json(&ApiTokens(server_state(&config).await?).list().await?) })
             }
         }
     }
 }
 
 impl TokenIssue {
-    async fn run(&self, config: &Config, out: OutputFile, say: &mut Say<'_>) -> Result<()> {
+    async fn run(&self, config: &Config, out: OutputFile, say: &mut CliOutput<'_>) -> Result<()> {
         let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
-        let tokens = Tokens(server_state(config).await?);
+        let tokens = ApiTokens(server_state(config).await?);
         let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
         let clients = (!clients.is_empty()).then_some(clients);
         let expires_at = (!self.no_expiry).then(|| days_from_now(self.days));
-        let bounds = Bounds { clients, networks: self.networks.clone(), expires_at };
+        let bounds = ApiTokenScope { clients, networks: self.networks.clone(), expires_at };
         let grant = Grant { person: self.person, roles: roles.clone(), bounds };
         let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
         say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles, "expires_at": expires_at }))
@@ -165,10 +165,10 @@ pub(crate) fn read_charter(config: &Config) -> Result<Charter> {
 /// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The
 /// list of tokens shows it.
 async fn hand_out(
-    tokens: &Tokens,
+    tokens: &ApiTokens,
     grant: Grant,
     write: impl FnOnce(&[u8]) -> Result<()>,
-) -> Result<TokenId> {
+) -> Result<ApiTokenId> {
     let (text, id) = tokens.issue(grant, clock::now()).await?;
     let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
     if let Err(error) = write(line.as_bytes()) {
@@ -204,9 +204,9 @@ mod tests {
         let log = LogLocation::Sqlite(folder.path().join("log.db"));
         let file = folder.path().join("state.db");
         let state = ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
-        let tokens = Tokens(state.unwrap());
+        let tokens = ApiTokens(state.unwrap());
         let roles = BTreeSet::from([Role::Auditor]);
-        let grant = Grant { person: random_person(), roles, bounds: Bounds::default() };
+        let grant = Grant { person: random_person(), roles, bounds: ApiTokenScope::default() };
         assert!(hand_out(&tokens, grant, |_| Err(anyhow!("the disk is full"))).await.is_err());
         let listed = tokens.list().await.unwrap();
         assert_eq!(listed.len(), 1);

@@ -2,7 +2,7 @@
 //! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
 
 use serde_json::json;
-use strongroom_cli::{Approve, Say, UserConfigFile};
+use strongroom_cli::{Approve, CliOutput, UserConfigFile};
 use strongroom_domain::charter::Role;
 
 use crate::home::{Running, ServerHome, payment, person};
@@ -36,7 +36,7 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
     let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
     assert_eq!(server.post(&ian, &cancel, "cancelled", &json!({})).await.status, 200);
     let late = approval_by_ada(&home, &server, &response.text("proposal"));
-    let error = late.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
+    let error = late.answer(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(error.starts_with("not signed: the proposal is cancelled"), "{error}");
     server.stop().await;
 }
@@ -48,7 +48,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     let proposal = request_payment(&home, &server, "ian").await;
     let approve = approval_by_ada(&home, &server, &proposal);
     let mut out = Vec::new();
-    approve.answer(&mut Say::to(&mut out)).await.unwrap();
+    approve.answer(&mut CliOutput::to(&mut out)).await.unwrap();
     let out = String::from_utf8(out).unwrap();
     assert!(out.starts_with("Strongroom approval statement, version 1\n"), "{out}");
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
@@ -58,7 +58,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0]["approver"], person("ada").to_string());
     // If the response was lost, a repetition says that the answer is recorded.
-    let again = approve.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
+    let again = approve.answer(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(again.contains("rule already-answered"), "{again}");
     server.stop().await;
 }

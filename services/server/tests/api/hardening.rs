@@ -5,7 +5,7 @@ use std::fs;
 use clap::Parser as _;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::Say;
+use strongroom_cli::CliOutput;
 use strongroom_server::ServerArguments;
 
 use crate::home::{PEOPLE, ServerHome, TestClock, admin, person};
@@ -14,7 +14,7 @@ use crate::home::{PEOPLE, ServerHome, TestClock, admin, person};
 fn check(config: &str) -> String {
     let mut output = Vec::new();
     let arguments = ServerArguments::parse_from(["strongroom-server", "check", "--config", config]);
-    arguments.run(&mut Say::to(&mut output)).unwrap_err();
+    arguments.run(&mut CliOutput::to(&mut output)).unwrap_err();
     String::from_utf8(output).unwrap()
 }
 

@@ -10,7 +10,7 @@ use strongroom_api::{
         operations::{TABLE, of_route, permissions},
     },
 };
-use strongroom_credentials::TokenId;
+use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{Timestamp, charter::Role};
 
 use crate::home::{PEOPLE, ServerHome, person};
@@ -33,7 +33,7 @@ fn caller(name: &str) -> Caller {
         "approver" => Role::Approver,
         _ => Role::Auditor,
     };
-    let via = Credential::Token(TokenId::parse("0011223344556677").unwrap());
+    let via = Credential::Token(ApiTokenId::parse("0011223344556677").unwrap());
     let roles = roles.iter().map(role).collect();
     let at = Timestamp::from_micros(0);
     Caller { person: *id, roles, clients: None, via, at }

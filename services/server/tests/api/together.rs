@@ -2,7 +2,7 @@
 
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_cli::{Approve, Say, UserConfigFile};
+use strongroom_cli::{Approve, CliOutput, UserConfigFile};
 
 use crate::home::{Running, ServerHome, approval_key, payment};
 
@@ -82,7 +82,7 @@ async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
         ask: None,
     };
     let mut out = Vec::new();
-    let error = approve.answer(&mut Say::to(&mut out)).await.unwrap_err().to_string();
+    let error = approve.answer(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
     assert!(error.contains(&format!("{}: the proposal is cancelled", proposals[0])), "{error}");
     let out = String::from_utf8(out).unwrap();
     assert!(out.contains("Pays in all:  0.00010000 LTC"), "{out}");

@@ -1,6 +1,6 @@
 //! Joins the texts of QR codes, as an offline signer and its custodian scan them.
 
-use strongroom_transport::codes::{Codes, Content, Scan};
+use strongroom_transport::codes::{AnimatedQr, Content, Scan};
 use ur::bytewords::{self, Style};
 
 /// The texts of codes, as seeds: one line for each, and the same without their checksums.
@@ -8,7 +8,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let data: Vec<u8> = (0..=u8::MAX).collect();
     let mut seeds = Vec::new();
     for content in [Content::Ours, Content::Psbt] {
-        let mut codes = Codes::of(content, &data).unwrap();
+        let mut codes = AnimatedQr::of(content, &data).unwrap();
         // Without the first code, the scanner needs those that combine several parts.
         let texts: Vec<_> = (0..8).map(|_| codes.next_text().unwrap()).skip(1).collect();
         seeds.push(texts.join("\n").into_bytes());

@@ -1,12 +1,12 @@
 //! Splits a stream into frames and checks that encoding them returns the same bytes, whatever
 //! pieces the stream arrives in.
 
-use strongroom_transport::{Frame, Inbox, MAX_BODY, encode};
+use strongroom_transport::{Frame, FrameDecoder, MAX_BODY, encode};
 
 /// The first byte is the length of the pieces, minus one.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((piece, bytes)) = bytes.split_first() else { return false };
-    let mut inbox = Inbox::default();
+    let mut inbox = FrameDecoder::default();
     let mut received = Vec::new();
     let mut written = Vec::new();
     for part in bytes.chunks(usize::from(*piece) + 1) {

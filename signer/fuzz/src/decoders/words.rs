@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use strongroom_domain::key::Protocol;
-use strongroom_secrets::{Secret, SecretText, hd::Words};
+use strongroom_secrets::{Secret, SecretText, hd::SeedPhrase};
 use strongroom_signer::backup::{BackupShards, Split, check, rebuild, split};
 
 const PROTOCOL: Protocol = Protocol::FrostSecp256k1Tr;
@@ -20,9 +20,9 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         if *how < 32 { super::patched(right.expose().as_bytes(), rest) } else { bytes.to_vec() };
     let Ok(text) = String::from_utf8(bytes) else { return false };
     let text = SecretText::new(text);
-    let Ok(words) = Words::parse(&text) else { return false };
+    let Ok(words) = SeedPhrase::parse(&text) else { return false };
     let spelt = words.to_text();
-    assert_eq!(Words::parse(&spelt).ok().unwrap().entropy().expose(), words.entropy().expose());
+    assert_eq!(SeedPhrase::parse(&spelt).ok().unwrap().entropy().expose(), words.entropy().expose());
     if *how < 32 {
         let same = spelt.expose() == right.expose();
         assert_eq!(check(PROTOCOL, &SPLIT.commitment, 1, &text).is_ok(), same);

@@ -13,7 +13,7 @@ use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_transport::codes::{Codes, Content, Scan};
+use strongroom_transport::codes::{AnimatedQr, Content, Scan};
 use uuid::Uuid;
 
 use super::NETWORK;
@@ -107,7 +107,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         signature: Bytes::default(),
     };
     visited.signature = sign(&key, &statement::visit(log, &visited));
-    let mut codes = Codes::of(Content::Ours, &serde_json::to_vec(&visited).unwrap()).unwrap();
+    let mut codes = AnimatedQr::of(Content::Ours, &serde_json::to_vec(&visited).unwrap()).unwrap();
     let mut scan = Scan::default();
     let mut lines = String::new();
     loop {

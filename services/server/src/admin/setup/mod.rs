@@ -16,12 +16,12 @@ use clap::Args;
 use reqwest::Url;
 use strongroom_api::config::Config;
 use strongroom_cli::{
-    Say, cant_read, cant_write,
+    CliOutput, cant_read, cant_write,
     card::{write_public, write_random_secret},
     read_json,
 };
 use strongroom_domain::Network;
-use strongroom_secrets::{Existing, make_private_folder, read_new_passphrase};
+use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase};
 use strongroom_store::LogLocation;
 
 use crate::{
@@ -86,9 +86,9 @@ impl NodeArgument {
 
 impl ServerSetup {
     /// `say` gets only the SQL, so that it can be sent to psql. Messages for people go to standard error.
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let mut stderr = io::stderr();
-        let mut messages = Say::to(&mut stderr);
+        let mut messages = CliOutput::to(&mut stderr);
         self.write_settings(&mut messages)?;
         // The file may be an earlier one, so all else follows from it, not from the arguments.
         let config = Config::read(&self.config.config)?;
@@ -113,7 +113,7 @@ impl ServerSetup {
         ))
     }
 
-    fn write_settings(&self, messages: &mut Say<'_>) -> Result<()> {
+    fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<()> {
         // All arguments are checked first, because a file with a mistake would be kept.
         let cards = read_cards(&self.cards)?;
         let nodes = self.nodes.iter().map(|text| NodeArgument::parse(text));
@@ -137,7 +137,7 @@ impl ServerSetup {
             if path.exists() {
                 messages.text(&format!("Kept {}: delete it for a new one.\n", path.display()))?;
             } else {
-                write_public(&path, text.as_bytes(), Existing::Keep)?;
+                write_public(&path, text.as_bytes(), IfExists::Keep)?;
                 messages.text(&format!("Wrote {}.\n", path.display()))?;
             }
         }

@@ -11,8 +11,8 @@ use std::{
 use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
-use strongroom_api::access::{Bounds, Grant, Tokens, role_of};
-use strongroom_cli::{CliArguments, Say};
+use strongroom_api::access::{ApiTokenScope, Grant, ApiTokens, role_of};
+use strongroom_cli::{CliArguments, CliOutput};
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
     AccountId, Address, KeyId, Network, PersonId, WalletId, charter::CharterText,
@@ -71,11 +71,11 @@ pub(crate) fn admin(arguments: &[&str]) -> Result<Value> {
     output(|say| arguments.run(say))
 }
 
-fn output(command: impl FnOnce(&mut Say<'_>) -> Result<()> + Send) -> Result<Value> {
+fn output(command: impl FnOnce(&mut CliOutput<'_>) -> Result<()> + Send) -> Result<Value> {
     let mut out = Vec::new();
     // Some commands create a runtime, and tests have one already, so this needs a thread of its
     // own.
-    let run = || command(&mut Say::to(&mut out));
+    let run = || command(&mut CliOutput::to(&mut out));
     std::thread::scope(|scope| scope.spawn(run).join().unwrap())?;
     let text = String::from_utf8(out).unwrap();
     Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))
@@ -170,8 +170,8 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
         let state = state.unwrap();
         for (name, _, roles) in PEOPLE {
             let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();
-            let grant = Grant { person: person(name), roles, bounds: Bounds::default() };
-            let (text, _) = Tokens(state.clone()).issue(grant, clock::now()).await.unwrap();
+            let grant = Grant { person: person(name), roles, bounds: ApiTokenScope::default() };
+            let (text, _) = ApiTokens(state.clone()).issue(grant, clock::now()).await.unwrap();
             write_private(&folder.join(format!("{name}.token")), text.expose());
         }
     });

@@ -13,7 +13,7 @@ use std::{
 use strongroom_api::sign_in::Clock;
 use strongroom_commands::Bus;
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_credentials::{Invitation, Program};
+use strongroom_credentials::{Invitation, ServiceKind};
 use strongroom_domain::{
     Timestamp,
     charter::{PeopleChange, Role},
@@ -87,7 +87,7 @@ impl ServerHome {
     /// Returns the invitations to the custody server and to the compliance server.
     pub(crate) fn invite_to_both(&self, name: &str) -> [String; 2] {
         let invitations = Invitation::pair();
-        let invitation = invitations[0].hash(Program::Custody);
+        let invitation = invitations[0].hash(ServiceKind::Custody);
         self.agree(vec![PeopleChange::Invite { person: person(name), invitation }]);
         invitations.map(|invitation| invitation.text().expose().to_owned())
     }

@@ -1,7 +1,7 @@
 //! Invitations: what they allow, and that none works after it has enrolled a passkey.
 
 use serde_json::{Value, json};
-use strongroom_credentials::{Invitation, Program};
+use strongroom_credentials::{Invitation, ServiceKind};
 
 use crate::{
     home::{Browser, ServerHome, TestClock, cli},
@@ -192,10 +192,10 @@ async fn a_new_invitation_replaces_the_account_of_its_person() {
 #[test]
 fn an_invitation_works_at_one_program_only() {
     let [custody, compliance] = Invitation::pair();
-    let charter = custody.hash(Program::Custody);
-    assert_eq!(compliance.hash(Program::Compliance), charter);
-    assert_ne!(custody.hash(Program::Compliance), charter);
-    assert_ne!(compliance.hash(Program::Custody), charter);
+    let charter = custody.hash(ServiceKind::Custody);
+    assert_eq!(compliance.hash(ServiceKind::Compliance), charter);
+    assert_ne!(custody.hash(ServiceKind::Compliance), charter);
+    assert_ne!(compliance.hash(ServiceKind::Custody), charter);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn the_command_line_makes_an_invitation_and_shows_only_its_hash() {
     let result = cli(&["invite", "--out", out.to_str().unwrap()]).unwrap();
     let text = std::fs::read_to_string(&out).unwrap();
     let invitation = Invitation::read(text.trim()).unwrap();
-    assert_eq!(result["invitation_sha256"], invitation.hash(Program::Custody).to_string());
+    assert_eq!(result["invitation_sha256"], invitation.hash(ServiceKind::Custody).to_string());
     assert!(!result.to_string().contains(text.trim()));
     // An existing file isn't overwritten.
     assert!(cli(&["invite", "--out", out.to_str().unwrap()]).is_err());

@@ -5,8 +5,8 @@
 //! list of the cases that they were ever assigned to. It names no client, because it stays when a client is erased.
 
 use crate::{
-    Desk,
-    journal::{NOBODY, Noted},
+    ComplianceStore,
+    journal::{NOBODY, AccessLogEntry},
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
@@ -62,7 +62,7 @@ pub struct Case {
 
 /// The cases that one person can see. All methods block the thread, because they use the disk.
 pub struct Cases<'a> {
-    pub desk: &'a Desk,
+    pub desk: &'a ComplianceStore,
     pub person: PersonId,
     pub now: Timestamp,
 }
@@ -107,7 +107,7 @@ impl Cases<'_> {
         // The entry is erased together with the client's identity.
         let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
         let commitment = self.desk.store.add(client, &record, self.now)?;
-        self.desk.note(&Noted::Case(commitment), self.now)?;
+        self.desk.note(&AccessLogEntry::Case(commitment), self.now)?;
         Ok(commitment)
     }
 

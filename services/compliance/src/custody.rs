@@ -1,7 +1,7 @@
 //! The screening results and other decisions that the compliance server records in the log.
 //!
 //! Compliance officers decide about a sample of payments in which no check has found anything. If they stop a payment
-//! because of a case, it looks like one of those ([`Custody::review`]).
+//! because of a case, it looks like one of those ([`CustodyClient::review`]).
 
 use crate::{
     payment::is_open,
@@ -28,12 +28,12 @@ pub(crate) const ANSWER_VALIDITY_S: u64 = 86_400;
 
 /// A [`CustodyConnection`] that can also record compliance decisions. Clones share it.
 #[derive(Clone)]
-pub struct Custody {
+pub struct CustodyClient {
     connection: CustodyConnection,
     reviews: Arc<Reviews>,
 }
 
-impl Custody {
+impl CustodyClient {
     /// Opens the pending reviews in the data directory. Fails if their files can't be read or created.
     pub fn open(connection: CustodyConnection, data: &Path) -> Result<Self, Finding> {
         let ids = Ids::open(data).map_err(Finding::unreadable)?;
@@ -142,7 +142,7 @@ impl Custody {
     }
 }
 
-impl Deref for Custody {
+impl Deref for CustodyClient {
     type Target = CustodyConnection;
 
     fn deref(&self) -> &CustodyConnection {
@@ -150,7 +150,7 @@ impl Deref for Custody {
     }
 }
 
-impl Log for Custody {
+impl Log for CustodyClient {
     fn now(&self) -> Timestamp {
         self.connection.now()
     }

@@ -1,4 +1,4 @@
-//! Everything that the compliance server stores besides the log. Jobs, pages and commands all work at a [`Desk`], and
+//! Everything that the compliance server stores besides the log. Jobs, pages and commands all work at a [`ComplianceStore`], and
 //! commands can do so while the server runs.
 
 use crate::{
@@ -17,13 +17,13 @@ use strongroom_secrets::{IfExists, write_durably};
 
 /// The private store, and this server's folder. Clones share them. Its methods block, except [`Self::run`].
 #[derive(Clone)]
-pub struct Desk {
+pub struct ComplianceStore {
     pub store: Arc<Store>,
     pub ids: Arc<Ids>,
     pub folder: PathBuf,
 }
 
-impl Desk {
+impl ComplianceStore {
     pub fn open(store: Store, folder: &Path) -> Result<Self, StoreError> {
         Ok(Self {
             store: Arc::new(store),

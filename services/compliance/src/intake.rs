@@ -34,8 +34,8 @@ use tokio::{sync::mpsc::UnboundedSender, time::timeout};
 use uuid::Uuid;
 
 use crate::{
-    Custody, Desk, NameItem,
-    journal::Noted,
+    CustodyClient, ComplianceStore, NameItem,
+    journal::AccessLogEntry,
     names::{compare_names, rules},
     people,
     private::{GENERAL, Kind, Person, Record},
@@ -55,8 +55,8 @@ static STORING: Mutex<()> = Mutex::new(());
 /// The parts of the compliance server that these requests need.
 pub struct Intake {
     pub entrance: SignInState,
-    pub custody: Custody,
-    pub desk: Desk,
+    pub custody: CustodyClient,
+    pub desk: ComplianceStore,
     /// Wakes the job that compares names.
     pub new_names: UnboundedSender<NameItem>,
     /// Wakes the job of the travel rule, if it runs.
@@ -268,7 +268,7 @@ impl Intake {
         }
         record.head.machine = Some(machine);
         // The journal comes first, so that a crash hides nothing.
-        self.desk.note(&Noted::Stored { machine, subject, purpose }, record.head.at)?;
+        self.desk.note(&AccessLogEntry::Stored { machine, subject, purpose }, record.head.at)?;
         Ok(self.desk.store.add(client, &record, record.head.at)?)
     }
 

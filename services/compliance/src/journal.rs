@@ -3,7 +3,7 @@
 //! happened.
 
 use crate::{
-    Desk,
+    ComplianceStore,
     private::{Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 /// An entry of the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Noted {
+pub enum AccessLogEntry {
     /// Somebody read a subject's data, or a single record.
     Read { person: PersonId, description: String, purpose: Purpose },
     /// A machine of the charter sent who a client or a payee is.
@@ -31,9 +31,9 @@ pub enum Noted {
     Over,
 }
 
-impl Desk {
+impl ComplianceStore {
     /// Adds to the journal.
-    pub(crate) fn note(&self, noted: &Noted, now: Timestamp) -> Result<(), StoreError> {
+    pub(crate) fn note(&self, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         self.note_on(Date::of(now), noted, now)
     }
 
@@ -44,7 +44,7 @@ impl Desk {
         description: String,
         purpose: Purpose,
     ) -> Result<(), StoreError> {
-        self.note(&Noted::Read { person, description, purpose }, clock::now())
+        self.note(&AccessLogEntry::Read { person, description, purpose }, clock::now())
     }
 
     /// Notes whose names somebody reads in messages or in a list of payments.
@@ -60,7 +60,7 @@ impl Desk {
         self.note_read(reader, format!("the names of {}", subjects.join(", ")), Purpose::TravelRule)
     }
 
-    fn note_on(&self, day: Date, noted: &Noted, now: Timestamp) -> Result<(), StoreError> {
+    fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         let record = Record::json(self.ids.journal(day), Purpose::Case, Kind::Journal, now, noted)?;
         self.store.add(NOBODY, &record, now).map(drop)
     }
@@ -84,10 +84,10 @@ impl Desk {
     ) -> Result<Digest, StoreError> {
         let mut is_over = false;
         for (_, record) in self.store.records(self.ids.journal(day), Purpose::Case)? {
-            is_over |= record.read::<Noted>()? == Noted::Over;
+            is_over |= record.read::<AccessLogEntry>()? == AccessLogEntry::Over;
         }
         if !is_over {
-            self.note_on(day, &Noted::Over, now)?;
+            self.note_on(day, &AccessLogEntry::Over, now)?;
         }
         self.day_root(day, before)
     }
@@ -123,12 +123,12 @@ pub(crate) mod tests {
     use strongroom_store::LogLocation;
 
     /// An empty store, and a time.
-    pub(crate) fn store(folder: &Path) -> (Arc<Store>, Desk, Timestamp) {
+    pub(crate) fn store(folder: &Path) -> (Arc<Store>, ComplianceStore, Timestamp) {
         let tables = open_tables(&LogLocation::Sqlite(folder.join("private.db"))).unwrap();
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
         let now: Timestamp = "2026-12-20T12:00:00.000000Z".parse().unwrap();
         let store = Store::open(tables, wrapping, Vec::new(), now);
-        let desk = Desk::open(store, folder).unwrap();
+        let desk = ComplianceStore::open(store, folder).unwrap();
         (Arc::clone(&desk.store), desk, now)
     }
 
@@ -141,7 +141,7 @@ pub(crate) mod tests {
         let empty = desk.end_day(first, before, now).unwrap();
         assert_ne!(empty, Digest::of(&before.0), "everybody could compute it");
         assert_eq!(desk.end_day(first, before, now).unwrap(), empty, "it is repeated");
-        desk.note(&Noted::Case(Digest([1; 32])), now).unwrap();
+        desk.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
         assert_ne!(desk.day_root(first, before).unwrap(), empty, "a later entry shows");
     }
 }

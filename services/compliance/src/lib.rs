@@ -32,10 +32,10 @@
 //!
 //! # Where to start
 //!
-//! - [`Custody`]: the verified log, and what this server can have recorded in it.
+//! - [`CustodyClient`]: the verified log, and what this server can have recorded in it.
 //! - [`Lists`]: reads sanctions lists. It is a job of the [worker](strongroom_worker), like all
 //!   that this server does by itself.
-//! - [`Desk`]: everything else that it stores.
+//! - [`ComplianceStore`]: everything else that it stores.
 //! - [`private::Store`]: personal data, and how it is erased.
 //! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
@@ -63,8 +63,8 @@ pub mod travel;
 mod upkeep;
 
 pub use command::ComplianceCommand;
-pub use custody::Custody;
-pub use desk::Desk;
+pub use custody::CustodyClient;
+pub use desk::ComplianceStore;
 pub use intake::Intake;
 pub use lists::Lists;
 pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, people};

@@ -1,7 +1,7 @@
 //! Reads the sanctions lists that the policy needs, daily and whenever somebody imports a file. Signers then
 //! refuse to pay what they name.
 
-use crate::{Custody, names::rules};
+use crate::{CustodyClient, names::rules};
 use anyhow::{Context as _, anyhow, ensure};
 use std::{
     collections::BTreeSet,
@@ -29,7 +29,7 @@ const MAX_FILE_BYTES: usize = 256 * 1024 * 1024;
 
 /// The job. Its items are the lists that the policy needs.
 pub struct Lists {
-    pub custody: Custody,
+    pub custody: CustodyClient,
     /// The newest file of each list, under the list's name. All files that were used, under their SHA-256.
     pub folder: PathBuf,
     /// `None`: people import every file.

@@ -5,7 +5,7 @@
 //! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
 
 use crate::{
-    Custody, Desk,
+    CustodyClient, ComplianceStore,
     lists::needed_lists,
     private::{GENERAL, Kind, NotListed, Person, Store, StoreError},
 };
@@ -185,7 +185,7 @@ fn completes(new: &Person, old: &Person) -> bool {
 }
 
 /// Lets the running server compare a new person's names with all lists, within a minute.
-pub(crate) fn compare_names(desk: &Desk, subject: SubjectId) -> Result<(), StoreError> {
+pub(crate) fn compare_names(desk: &ComplianceStore, subject: SubjectId) -> Result<(), StoreError> {
     desk.tray(NEW_NAMES_FOLDER).put(subject, "")
 }
 
@@ -212,9 +212,9 @@ pub fn compare_next(
 
 /// The job that compares names. Its items are new people and lists.
 pub struct NameWatch {
-    pub custody: Custody,
+    pub custody: CustodyClient,
     pub index: NameIndex,
-    pub desk: Desk,
+    pub desk: ComplianceStore,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -2,7 +2,7 @@
 //! its subject wants erased. It also seals the journal of each day.
 
 use crate::{
-    Custody, Desk,
+    CustodyClient, ComplianceStore,
     desk::Tray,
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
@@ -37,8 +37,8 @@ const ERASURE_REQUESTS: &str = "erasure-requests";
 
 /// The job that replaces keys and erases data.
 pub struct PersonalDataJob {
-    pub custody: Custody,
-    pub desk: Desk,
+    pub custody: CustodyClient,
+    pub desk: ComplianceStore,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -72,7 +72,7 @@ pub(crate) fn backup_was_tested(folder: &Path, day: Date) -> Result<(), StoreErr
 /// Asks the running server to erase a subject's data, within a minute. `law` is what demands to keep a part of it, such
 /// as `AMLR 77`.
 pub(crate) fn request_erasure(
-    desk: &Desk,
+    desk: &ComplianceStore,
     subject: SubjectId,
     law: &Label,
 ) -> Result<(), StoreError> {

@@ -21,7 +21,7 @@ use strongroom_store::LogLocation;
 use crate::{
     NameIndex,
     names::compare_names,
-    private::{Kind, Order, OrderSignature, Person, Record, Store, open_tables},
+    private::{Kind, OfficerDirective, DirectiveSignature, Person, Record, Store, open_tables},
     server::Config,
     upkeep::{backup_was_tested, kept_until, left_at, request_erasure},
 };
@@ -208,7 +208,7 @@ fn export(
 
 impl Sign {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        let order: Order = read_json(&self.order)?;
+        let order: OfficerDirective = read_json(&self.order)?;
         let config = self.user_config.read()?;
         let person = config.person_id()?;
         let text = order.text(self.log, person);
@@ -216,7 +216,7 @@ impl Sign {
         let key = config.approval_key()?;
         let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
-        let signature = OrderSignature { person, key, evidence };
+        let signature = DirectiveSignature { person, key, evidence };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, IfExists::Keep)?;
         Ok(())
     }
@@ -224,9 +224,9 @@ impl Sign {
 
 impl CarryOut {
     fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
-        let order: Order = read_json(&self.order)?;
+        let order: OfficerDirective = read_json(&self.order)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
-        let signatures = signatures.collect::<Result<Vec<OrderSignature>, _>>()?;
+        let signatures = signatures.collect::<Result<Vec<DirectiveSignature>, _>>()?;
         let log_copy = config.log_copy()?;
         let store = config.desk(Some(&log_copy))?.store;
         let now = clock::now();

@@ -15,10 +15,10 @@ use strongroom_domain::{Address, Asset, ClientId, Network, TransferId};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
 
 use crate::{
-    Desk,
+    ComplianceStore,
     private::Person,
     server::{Config, TravelConfig, failed},
-    travel::{PayeeRequest, Post},
+    travel::{PayeeRequest, TrpClient},
 };
 
 #[derive(Subcommand)]
@@ -132,7 +132,7 @@ impl TravelCommand {
 }
 
 impl PayeeArguments {
-    fn run(&self, desk: &Desk, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, desk: &ComplianceStore, say: &mut CliOutput<'_>) -> Result<()> {
         let client = self.client_address.client;
         let request = PayeeRequest {
             network: self.client_address.network,
@@ -155,7 +155,7 @@ fn certificate(travel: &TravelConfig, say: &mut CliOutput<'_>) -> Result<()> {
     let certificate = CertificateParams::new(vec![host])?.self_signed(&key)?;
     write_durably(&travel.key, key.serialize_pem().as_bytes(), IfExists::Keep)?;
     write_durably(&travel.certificate, certificate.pem().as_bytes(), IfExists::Keep)?;
-    let tls_identity = Post::new(certificate.pem().as_bytes(), &read_secret(&travel.key)?);
+    let tls_identity = TrpClient::new(certificate.pem().as_bytes(), &read_secret(&travel.key)?);
     let tls_key = tls_identity.map_err(failed)?.tls_key();
     say.json(&json!({
         "lei": travel.lei, "name": travel.name, "country": travel.country, "host": travel.host,

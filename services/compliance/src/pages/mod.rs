@@ -37,7 +37,7 @@ use strongroom_worker::StepError;
 
 use background::ListEntries;
 
-use crate::{Custody, Desk, cases::Cases, private::StoreError};
+use crate::{CustodyClient, ComplianceStore, cases::Cases, private::StoreError};
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -55,8 +55,8 @@ const SECTIONS: &[(&str, &str)] = &[
 #[derive(Clone)]
 pub(crate) struct Site {
     pub(crate) entrance: SignInState,
-    pub(crate) custody: Custody,
-    pub(crate) desk: Desk,
+    pub(crate) custody: CustodyClient,
+    pub(crate) desk: ComplianceStore,
     /// The custody server's origin, to which requests for its pages are redirected.
     pub(crate) server: Arc<str>,
     /// The institution, as contacts elsewhere know it.

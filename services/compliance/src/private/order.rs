@@ -11,7 +11,7 @@ use strongroom_domain::{
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Order {
+pub enum OfficerDirective {
     /// Keeps a subject's data although its time is over.
     Hold { subject: SubjectId, law: String, until: Timestamp },
     /// The subject isn't these listed people or companies, although the names are alike.
@@ -28,15 +28,15 @@ pub enum Order {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct OrderSignature {
+pub struct DirectiveSignature {
     pub person: PersonId,
     /// Their public approval key.
     pub key: Bytes,
-    /// The signature of [`Order::text`].
+    /// The signature of [`OfficerDirective::text`].
     pub evidence: VoteEvidence,
 }
 
-impl Order {
+impl OfficerDirective {
     /// The text that each officer signs.
     pub fn text(&self, log: LogId, person: PersonId) -> String {
         let order = match self {
@@ -67,11 +67,11 @@ impl Order {
     }
 
     /// Checks that the charter's quorum for compliance has signed.
-    fn check(&self, state: &State, signatures: &[OrderSignature]) -> Result<(), StoreError> {
+    fn check(&self, state: &State, signatures: &[DirectiveSignature]) -> Result<(), StoreError> {
         let refused = |refusal: Refusal| StoreError::Refused(refusal.to_string());
         let charter = state.charter.in_force().map_err(refused)?;
         let mut signed = BTreeSet::new();
-        for OrderSignature { person, key, evidence } in signatures {
+        for DirectiveSignature { person, key, evidence } in signatures {
             let officer = charter.require_role(*person, Role::Approver).map_err(refused)?;
             let approval_key = officer.approval_key(key);
             if approval_key
@@ -95,7 +95,7 @@ impl Order {
         &self,
         store: &Store,
         state: &State,
-        signatures: &[OrderSignature],
+        signatures: &[DirectiveSignature],
         out: &Path,
         now: Timestamp,
     ) -> Result<(), StoreError> {

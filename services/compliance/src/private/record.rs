@@ -56,7 +56,7 @@ pub enum Kind {
     Message,
     /// What people know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.
     Case,
-    /// Who read or sent personal data, or a record that was added to a case: a [`Noted`](crate::journal::Noted) in JSON.
+    /// Who read or sent personal data, or a record that was added to a case: a [`AccessLogEntry`](crate::journal::AccessLogEntry) in JSON.
     /// Also a line in a person's list of [`cases`](crate::cases).
     Journal,
 }

@@ -9,7 +9,7 @@ pub use names::ListedNames;
 pub use oracle::{OracleConfig, SanctionsOracle};
 
 use crate::{
-    Custody, Desk,
+    CustodyClient, ComplianceStore,
     custody::ANSWER_VALIDITY_S,
     names::rules,
     payment::{Payment, changed_by, is_open, topic_of},
@@ -82,8 +82,8 @@ pub struct Finding {
 
 /// The job. Its items are the transfers and deposits that wait for a service.
 pub struct Screening {
-    pub custody: Custody,
-    pub desk: Desk,
+    pub custody: CustodyClient,
+    pub desk: ComplianceStore,
     pub services: Vec<Box<dyn ScreeningService>>,
 }
 

@@ -22,10 +22,10 @@ use strongroom_webhooks::WebhookConfig;
 
 use super::{failed, site::PagesConfig};
 use crate::{
-    Custody, Desk, NameIndex,
+    CustodyClient, ComplianceStore, NameIndex,
     private::{Store, open_tables},
     screening::OracleConfig,
-    travel::{Institution, Post, TravelRuleService},
+    travel::{Institution, TrpClient, TravelRuleService},
 };
 
 /// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
@@ -171,11 +171,11 @@ impl Config {
 
     /// Opens the private store. With a log, all that it says was erased is erased again before the first record is used,
     /// because the database may have been restored from a backup. Whatever shows or gives away records must pass one.
-    pub(crate) fn desk(&self, log: Option<&VerifiedLog>) -> Result<Desk> {
+    pub(crate) fn desk(&self, log: Option<&VerifiedLog>) -> Result<ComplianceStore> {
         let erased = log.map(|log| log.read(|state| state.subjects.erased().collect()));
         let tables = open_tables(&self.private()?)?;
         let store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
-        Ok(Desk::open(store, &self.folder()?)?)
+        Ok(ComplianceStore::open(store, &self.folder()?)?)
     }
 }
 
@@ -207,11 +207,11 @@ impl TravelConfig {
     /// lists with the rest of the server.
     pub(crate) fn service(
         &self,
-        custody: &Custody,
-        desk: &Desk,
+        custody: &CustodyClient,
+        desk: &ComplianceStore,
         names: &NameIndex,
     ) -> Result<TravelRuleService> {
-        let post = Post::new(&read_file(&self.certificate)?, &read_secret(&self.key)?);
+        let post = TrpClient::new(&read_file(&self.certificate)?, &read_secret(&self.key)?);
         let name = self.name.clone();
         Ok(TravelRuleService {
             custody: custody.clone(),

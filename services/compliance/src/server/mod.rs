@@ -16,7 +16,7 @@ use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::JoinSet, time
 
 use self::config::ServiceConfig;
 use crate::{
-    Custody, Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
+    CustodyClient, Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
     pages::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
 };
@@ -46,7 +46,7 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
     // bring erased data back.
     let observer_config = config.observer_config();
     let log_watch = LogWatch::open(&observer_config, &passphrase).map_err(failed)?;
-    let custody = Custody::open(log_watch.custody.clone(), &config.data).map_err(failed)?;
+    let custody = CustodyClient::open(log_watch.custody.clone(), &config.data).map_err(failed)?;
     // Connections to databases have runtimes of their own, which must not end inside the one below. So the
     // store is created first, and dropped last.
     let desk = config.desk(Some(&custody.log()))?;

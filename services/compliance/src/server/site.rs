@@ -17,7 +17,7 @@ use tokio::{net::TcpListener, sync::watch};
 
 use super::{Config, failed};
 use crate::{
-    Custody, Desk, Intake,
+    CustodyClient, ComplianceStore, Intake,
     pages::{Site, router},
 };
 use anyhow::Result;
@@ -49,8 +49,8 @@ impl Default for PagesConfig {
 pub(super) async fn open(
     config: &Config,
     passphrase: Secret,
-    custody: Custody,
-    desk: Desk,
+    custody: CustodyClient,
+    desk: ComplianceStore,
 ) -> Result<Site> {
     let folder = config.data.join("sign-in");
     let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase)?);

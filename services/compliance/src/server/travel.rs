@@ -25,7 +25,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::travel::{Answer, Institution, Task, TravelRuleService, VERSION, key_of};
+use crate::travel::{TrpReply, Institution, Task, TravelRuleService, VERSION, key_of};
 
 /// The longest message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 256 * 1024;
@@ -137,12 +137,12 @@ impl TravelServer {
                     let _ = self.tasks.send(task);
                 }
                 match answer {
-                    Answer::Version => Json(json!({ "version": VERSION })).into_response(),
-                    Answer::Taken => StatusCode::NO_CONTENT.into_response(),
-                    Answer::Unreadable(error) => {
+                    TrpReply::Version => Json(json!({ "version": VERSION })).into_response(),
+                    TrpReply::Taken => StatusCode::NO_CONTENT.into_response(),
+                    TrpReply::Unreadable(error) => {
                         (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response()
                     }
-                    Answer::Malformed => {
+                    TrpReply::Malformed => {
                         let reason = "this is no message of the Travel Rule Protocol\n";
                         (StatusCode::BAD_REQUEST, reason).into_response()
                     }

@@ -6,7 +6,7 @@ use super::{
     transfers::{answer_of_people, payee, sent_messages},
 };
 use crate::{
-    Desk,
+    ComplianceStore,
     payment::{Payment, is_open},
     people,
     private::{Person, Store, StoreError},
@@ -28,7 +28,7 @@ use uuid::Uuid;
 /// For how long a client can sign a text, in seconds.
 const CHALLENGE_VALID_S: u64 = 86_400;
 
-/// A client, and an address that the client pays. For [`Desk::travel_address`] it is one of ours, at which the client
+/// A client, and an address that the client pays. For [`ComplianceStore::travel_address`] it is one of ours, at which the client
 /// is paid.
 pub type Paid<'a> = (ClientId, Network, &'a Address);
 
@@ -100,7 +100,7 @@ impl PayeeRequest {
     }
 }
 
-impl Desk {
+impl ComplianceStore {
     fn mailbox(&self, (client, network, address): Paid<'_>) -> SubjectId {
         self.ids.payee(client, network, address)
     }

@@ -22,7 +22,7 @@ const MAX_ID_BYTES: usize = 100;
 
 /// The HTTP answer to a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum TrpReply {
     /// An inquiry was taken. The protocol demands its version as the answer. The real one follows later, as a message.
     Version,
     Taken,
@@ -58,20 +58,20 @@ impl TravelRuleService {
         path: &str,
         request: &str,
         body: &[u8],
-    ) -> Result<(Answer, Option<Task>), StepError> {
+    ) -> Result<(TrpReply, Option<Task>), StepError> {
         let body = serde_json::from_slice(body).unwrap_or_default();
         let Some(trp_message) = TrpMessage::read(&body).filter(|_| request.len() <= MAX_ID_BYTES)
         else {
-            return Ok((Answer::Malformed, None));
+            return Ok((TrpReply::Malformed, None));
         };
         // Checked before the path, so that the response doesn't reveal whether the mailbox exists.
         if let TrpMessage::Inquiry(inquiry) = &trp_message
             && let Err(error) = ivms101::read(&inquiry.identities)
         {
-            return Ok((Answer::Unreadable(error), None));
+            return Ok((TrpReply::Unreadable(error), None));
         }
         let is_inquiry = matches!(trp_message, TrpMessage::Inquiry(_));
-        let answer = if is_inquiry { Answer::Version } else { Answer::Taken };
+        let answer = if is_inquiry { TrpReply::Version } else { TrpReply::Taken };
         let Some((mailbox, about)) = read_path(path) else { return Ok((answer, None)) };
         let about = if is_inquiry { "" } else { about };
         let client = self.desk.run(move |desk| {

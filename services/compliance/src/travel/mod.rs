@@ -19,14 +19,14 @@ mod trp;
 
 pub use address::{Ids, NoTravelAddress, TravelAddress};
 pub use desk::{Paid, PayeeRequest, Question};
-pub use inbox::Answer;
+pub use inbox::TrpReply;
 pub use ivms101::{Institution, Ivms101Error};
 pub use job::Task;
-pub use post::{Post, key_of};
+pub use post::{TrpClient, key_of};
 pub use trp::{Identifiers, VERSION};
 
 use crate::{
-    Custody, Desk, NameIndex,
+    CustodyClient, ComplianceStore, NameIndex,
     custody::ANSWER_VALIDITY_S,
     names,
     private::{Dated, GENERAL, Kind, Person, Record, Store, StoreError},
@@ -151,13 +151,13 @@ pub enum Holder {
 /// Exchanges messages about payments with other institutions. Clones share everything.
 #[derive(Clone)]
 pub struct TravelRuleService {
-    pub custody: Custody,
-    pub desk: Desk,
+    pub custody: CustodyClient,
+    pub desk: ComplianceStore,
     pub names: NameIndex,
     pub institution: Institution,
     /// Where others reach this server: a host, and a port if it isn't 443.
     pub host: String,
-    pub post: Arc<Post>,
+    pub post: Arc<TrpClient>,
     pub identifiers: Identifiers,
     /// Held while an inquiry is taken or matched with a deposit, so that no inquiry clears two deposits.
     pub inquiry_lock: Arc<Mutex<()>>,
@@ -217,7 +217,7 @@ impl TravelRuleService {
         self.post.send(tls_key, url, request, body).await
     }
 
-    /// Calls [`Desk::messages_about`] on another thread.
+    /// Calls [`ComplianceStore::messages_about`] on another thread.
     async fn messages_about(
         &self,
         mailbox: SubjectId,
@@ -289,7 +289,7 @@ fn topic(store: &Store, about: &str) -> Result<Uuid, StoreError> {
     Ok(inquiry_topic.flatten().unwrap_or(GENERAL))
 }
 
-impl Desk {
+impl ComplianceStore {
     /// Returns the messages in a mailbox about this transfer, deposit or inquiry, and those that count for all payments.
     /// The oldest is the first.
     fn messages_about(

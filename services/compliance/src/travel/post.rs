@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ANSWER_BYTES: usize = 64 * 1024;
 
 /// This institution's certificate, and the key in it.
-pub struct Post {
+pub struct TrpClient {
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
 }
@@ -32,7 +32,7 @@ pub fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
     Some(Digest::of(parsed.subject_public_key_info().as_ref()))
 }
 
-impl Post {
+impl TrpClient {
     /// Reads a certificate and its key in PEM.
     pub fn new(certificate: &[u8], key: &Secret) -> Result<Self, String> {
         let certificate = CertificateDer::from_pem_slice(certificate);

@@ -24,7 +24,7 @@ use strongroom_chains_testkit::{
 use strongroom_commands::worker::Worker;
 use strongroom_compliance::{
     Intake, NameIndex, NameWatch,
-    journal::Noted,
+    journal::AccessLogEntry,
     people,
     private::{Kind, Person, Record},
     travel::Holder,
@@ -222,7 +222,7 @@ async fn a_new_client_is_stored_once_and_admitted() {
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
     assert_eq!(people(&intake.vasp.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let machine = machine_id(ACCOUNTING);
-    let noted = Noted::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
+    let noted = AccessLogEntry::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
     assert_eq!(intake.vasp.journal(), [noted]);
 }
 

@@ -30,11 +30,11 @@ use strongroom_chains_testkit::{
 };
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
-    Custody, Desk, NameIndex, PersonalDataJob, UpkeepProgress,
-    journal::Noted,
+    CustodyClient, ComplianceStore, NameIndex, PersonalDataJob, UpkeepProgress,
+    journal::AccessLogEntry,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
-    travel::{Holder, Institution, Payee, Post, Task, TravelRuleService},
+    travel::{Holder, Institution, Payee, TrpClient, Task, TravelRuleService},
 };
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, PersonId,
@@ -83,7 +83,7 @@ pub(crate) struct VaspServers {
     /// Its TLS certificate (PEM).
     pub(crate) certificate: PathBuf,
     pub(crate) store: Arc<Store>,
-    pub(crate) custody: Custody,
+    pub(crate) custody: CustodyClient,
     pub(crate) job: TravelRuleService,
     /// What gets lost while the job works.
     pub(crate) losses: Losses,
@@ -224,12 +224,12 @@ impl VaspServers {
         let machine = SERVER;
         let sign = Arc::new(sign);
         let settings = ConnectionSettings { data: data.clone(), server, genesis, machine, sign };
-        let custody = Custody::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
+        let custody = CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let desk = Desk::open(Store::open(tables, wrapping, Vec::new(), clock()), &data).unwrap();
+        let desk = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data).unwrap();
         let store = Arc::clone(&desk.store);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
@@ -244,7 +244,7 @@ impl VaspServers {
         let certificate = data.join("travel.pem");
         fs::write(&certificate, &pem).unwrap();
         let secret = Secret::new(key.serialize_pem().into_bytes());
-        let post = Post::new(pem.as_bytes(), &secret).unwrap();
+        let post = TrpClient::new(pem.as_bytes(), &secret).unwrap();
         let known_as = Counterparty {
             lei: label(lei),
             name: label(&format!("The bank of {client}")),
@@ -272,7 +272,7 @@ impl VaspServers {
         Self { ledger, known_as, certificate, store, custody, job, losses, folder, _stop: stop }
     }
 
-    pub(crate) fn desk(&self) -> &Desk {
+    pub(crate) fn desk(&self) -> &ComplianceStore {
         &self.job.desk
     }
 
@@ -346,19 +346,19 @@ impl VaspServers {
         run_binary(binary, &[arguments, &["--config", &file]].concat())
     }
 
-    pub(crate) fn journal(&self) -> Vec<Noted> {
+    pub(crate) fn journal(&self) -> Vec<AccessLogEntry> {
         // The journal belongs to nobody.
         let days = self.store.of_client(ClientId(Uuid::nil())).unwrap();
         let records =
             days.into_iter().flat_map(|day| self.store.records(day, Purpose::Case).unwrap());
-        records.map(|(_, record)| record.read::<Noted>().unwrap()).collect()
+        records.map(|(_, record)| record.read::<AccessLogEntry>().unwrap()).collect()
     }
 
     /// Who read what, as the journal says.
     pub(crate) fn readers(&self) -> Vec<PersonId> {
         let readers = self.journal().into_iter().filter_map(|noted| match noted {
-            Noted::Read { person: reader, .. } => Some(reader),
-            Noted::Stored { .. } | Noted::Case(_) | Noted::Over => None,
+            AccessLogEntry::Read { person: reader, .. } => Some(reader),
+            AccessLogEntry::Stored { .. } | AccessLogEntry::Case(_) | AccessLogEntry::Over => None,
         });
         readers.collect()
     }

@@ -1,7 +1,7 @@
 //! Several compliance officers together decide who gets personal data, and what is kept for longer.
 
 use crate::{Token, add, day, open, subject};
-use strongroom_compliance::private::{Kind, Order, OrderSignature, StoreError};
+use strongroom_compliance::private::{Kind, OfficerDirective, DirectiveSignature, StoreError};
 use strongroom_domain::{PersonId, State, subjects::Purpose};
 use strongroom_domain_testkit::{
     TestLedger,
@@ -18,10 +18,10 @@ fn state() -> State {
     TestLedger::starting_at(day(0), charter).state
 }
 
-fn signed(order: &Order, person: PersonId) -> OrderSignature {
+fn signed(order: &OfficerDirective, person: PersonId) -> DirectiveSignature {
     let key = key_of(person.0);
     let evidence = evidence(&key, &order.text(LOG, person));
-    OrderSignature { person, key: public(&key), evidence }
+    DirectiveSignature { person, key: public(&key), evidence }
 }
 
 #[test]
@@ -33,12 +33,12 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
     let record = add(&store, 1, Purpose::Identity, "Somebody");
     let to = "the auditor".to_owned();
     let reason = "the yearly audit".to_owned();
-    let disclose = Order::Disclose { records: [record].into(), to, reason, is_secret: false };
+    let disclose = OfficerDirective::Disclose { records: [record].into(), to, reason, is_secret: false };
     let law = "a court order".to_owned();
     let much_later = day(900);
-    let hold = Order::Hold { subject: subject(1), law, until: much_later };
+    let hold = OfficerDirective::Hold { subject: subject(1), law, until: much_later };
     let out = home.path().join("out");
-    let carry_out = |order: &Order, signatures: &[OrderSignature]| {
+    let carry_out = |order: &OfficerDirective, signatures: &[DirectiveSignature]| {
         order.carry_out(&store, &state, signatures, &out, day(1))
     };
     for (order, other) in [(&disclose, &hold), (&hold, &disclose)] {

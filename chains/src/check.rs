@@ -48,7 +48,7 @@ pub struct CheckedTx {
 }
 
 impl<'a> TransferContext<'a> {
-    pub fn of(state: &'a State, transfer: TransferId) -> Result<Self, Refusal> {
+    pub fn from_state(state: &'a State, transfer: TransferId) -> Result<Self, Refusal> {
         let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
         let Some(attempts) = attempts else {
             return Err(Refusal::new(ErrorCode::TransferState, "the transfer has no attempt"));
@@ -56,8 +56,8 @@ impl<'a> TransferContext<'a> {
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
             attempts,
-            wallet: WalletContext::of(state, attempts.request.intent.wallet)?.paying(&attempts.request),
-            receiver: receiver.map(|wallet| WalletContext::of(state, wallet)).transpose()?,
+            wallet: WalletContext::from_state(state, attempts.request.intent.wallet)?.paying(&attempts.request),
+            receiver: receiver.map(|wallet| WalletContext::from_state(state, wallet)).transpose()?,
             cancellation_cap: cancellation_cap(state, attempts),
         })
     }
@@ -325,7 +325,7 @@ fn check_event(
     if let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
         (stream, event)
     {
-        let WalletContext { holding, key, .. } = WalletContext::of(state, id)?;
+        let WalletContext { holding, key, .. } = WalletContext::from_state(state, id)?;
         // A signer that was built without this family must say so, and not blame the address.
         family(holding.network).map_err(mismatch)?;
         let expected = key_address(key, holding.network, derived.path);
@@ -357,7 +357,7 @@ fn check_event(
     let mut signed = state.transfers.get(&id).cloned().unwrap_or_default();
     signed.evolve(event, time).map_err(mismatch)?;
     let Some(attempts) = signed.attempts() else { return signed.not_now() };
-    let context = TransferContext { attempts, ..TransferContext::of(state, id)? };
+    let context = TransferContext { attempts, ..TransferContext::from_state(state, id)? };
     check_attempt(&context, attempt, time).map_err(|refusal| {
         let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);
         Refusal::new(refusal.rule, reason)
@@ -369,11 +369,11 @@ fn check_event(
 /// command says, and on networks where payees give a proof of the payment, there must be one.
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
     if let Command::LapseTransfer { transfer, .. } = command {
-        check_lapsed(&TransferContext::of(state, *transfer)?, time)
+        check_lapsed(&TransferContext::from_state(state, *transfer)?, time)
     } else if let Command::AbandonTransfer { transfer, abandoned, change } = command {
-        check_change(&TransferContext::of(state, *transfer)?, abandoned.attempt, change)
+        check_change(&TransferContext::from_state(state, *transfer)?, abandoned.attempt, change)
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
-        let context = TransferContext::of(state, *transfer)?;
+        let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {
             let family = family(context.wallet.holding.network).map_err(mismatch)?;
             family.check_proof(&payment.authorised.unsigned, &confirmed.block).map_err(mismatch)?;

@@ -229,7 +229,7 @@ pub struct WalletContext<'a> {
 impl<'a> WalletContext<'a> {
     /// Looks up a wallet that pays from its own address. Accepts a quarantined key, because the log
     /// may contain its earlier signatures.
-    pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
+    pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
         let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.existing()?;

@@ -43,8 +43,8 @@ pub fn key_address(
         }
         KeyScheme::Cosigners => {
             let no_multisig = KeyAddressError::NoMultisig { network, path };
-            let Ok(chain) = Chain::of(network) else { return Err(no_multisig) };
-            let places = CosignerSet::of_key(active)?;
+            let Ok(chain) = Chain::for_network(network) else { return Err(no_multisig) };
+            let places = CosignerSet::from_key(active)?;
             places.descriptor.address(chain, path).ok_or(no_multisig)
         }
     }

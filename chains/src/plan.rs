@@ -131,7 +131,7 @@ pub struct Payer {
 
 impl Payer {
     /// Looks up the wallet. Refuses if its key is quarantined.
-    pub fn of(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
+    pub fn from_state(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
         let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
@@ -144,7 +144,7 @@ impl Payer {
         let total = |asset| match &funds {
             Funds::Coins(coins) if request.is_automatic() => coins.free.sum(asset),
             Funds::Balance(balance) if request.is_automatic() => {
-                balance.at(request.sender()).of(asset).amount
+                balance.at(request.sender()).balance_in(asset).amount
             }
             Funds::Balance(_) | Funds::Coins(_) => holding.funds.total(asset),
         };
@@ -170,7 +170,7 @@ impl Payer {
         for (asset, needed) in request.intent.set_aside()? {
             let own_pays = own_pays_fee && asset.is_native();
             let path = if own_pays { AddressPath::OWN } else { request.sender() };
-            let free = balance.at(path).of(asset).free();
+            let free = balance.at(path).balance_in(asset).free();
             if needed > free {
                 let total = self.total.get(&asset).copied().unwrap_or_default();
                 let reason = format!(
@@ -199,7 +199,7 @@ pub(crate) struct Utxos<'a> {
 }
 
 impl<'a> Utxos<'a> {
-    pub(crate) fn of(payer: &'a Payer, request: &TransferRequest) -> Result<Self, PlanError> {
+    pub(crate) fn for_request(payer: &'a Payer, request: &TransferRequest) -> Result<Self, PlanError> {
         let free = payer.funds.coins()?.free.values().cloned().collect();
         // An internal move that nobody approves spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());

@@ -28,7 +28,7 @@ fn signature_request(
     state: &State,
     wallet: WalletId,
 ) -> Result<(Sender<'_>, String), TransactionError> {
-    let sender = WalletContext::of(state, wallet).map_err(bad)?.sender();
+    let sender = WalletContext::from_state(state, wallet).map_err(bad)?.sender();
     let log = state.charter.in_force().map_err(bad)?.log;
     let open = state.reserves.open();
     let text = open.and_then(|open| statement::reserve_proof(log, open, wallet));
@@ -76,7 +76,7 @@ pub fn wallet_lines(state: &State) -> Vec<u8> {
 }
 
 fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
-    let WalletContext { holding, key, tokens, .. } = WalletContext::of(state, wallet).ok()?;
+    let WalletContext { holding, key, tokens, .. } = WalletContext::from_state(state, wallet).ok()?;
     let reserve = state.reserves.open()?.wallets.get(&wallet)?;
     let signed = reserve.signature.as_deref().and_then(|signature| {
         let (sender, text) = signature_request(state, wallet).ok()?;

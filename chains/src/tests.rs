@@ -89,7 +89,7 @@ fn each_kind_of_invalid_address_has_its_own_error() {
     let taproot = "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0";
     let off_the_curve = bitcoin::Destination::P2tr([0xff; 32]);
     let off_the_curve =
-        off_the_curve.address(bitcoin::Chain::of(Network::BITCOIN).unwrap()).unwrap();
+        off_the_curve.address(bitcoin::Chain::for_network(Network::BITCOIN).unwrap()).unwrap();
     for (text, reason) in [
         (taproot.replace("jj0", "Jj0").as_str(), AddressError::MixedCase),
         (&taproot.replace("jj0", "jj9"), AddressError::Checksum),

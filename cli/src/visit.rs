@@ -72,7 +72,7 @@ impl VisitCommand {
 
 /// Reads lines from a scanner until they are complete.
 pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
-    let mut scan = Scan::of(content);
+    let mut scan = Scan::new(content);
     let unreadable = |error: io::Error| anyhow!("can't read standard input: {error}");
     for line in io::stdin().lock().lines() {
         match scan.take(&line.map_err(unreadable)?) {

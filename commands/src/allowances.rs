@@ -133,11 +133,11 @@ fn affordable_move(
 ) -> Result<MoveRequested, Refusal> {
     let mut requested = allowance_move(state, call, id, now)?;
     let intent = &mut requested.intent;
-    let limits = MoveLimits::of(state, intent.wallet, now)?;
+    let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
     let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account = claim.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);
-    let in_wallet = holding(state, intent.wallet)?.funds.balance()?.of(intent.asset).free();
+    let in_wallet = holding(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);
     // A grant takes only half, and none of the call's fee cap, so that the call and the revocation can follow.
     if let Some(Transfer::Approved(request)) = state.transfers.get(&call) {

@@ -194,7 +194,7 @@ fn may_move(state: &State, holding: &ActiveWallet) -> bool {
             key_of(state, holding).is_ok_and(|key| has_too_many_coins(holding, coins, key))
         }
         Funds::Balance(balance) => {
-            balance.assets().any(|asset| balance.total(asset) > balance.of(asset).amount)
+            balance.assets().any(|asset| balance.total(asset) > balance.balance_in(asset).amount)
         }
     };
     holding.rotation.is_some() || has_funds_to_move()
@@ -239,13 +239,13 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     if !may_move(state, from) {
         return Ok(Step::Done);
     }
-    let limits = match MoveLimits::of(state, wallet, now) {
+    let limits = match MoveLimits::for_wallet(state, wallet, now) {
         Ok(limits) => limits,
         // Without limits for upkeep in the policy, only payments join UTXOs.
         Err(_) if from.funds.coins().is_ok() => return Ok(Step::Done),
         Err(refusal) => return Ok(not_allowed(&refusal)),
     };
-    let pending = Pending::of(state, wallet, from);
+    let pending = Pending::from_state(state, wallet, from);
     let max_pending = if from.funds.coins().is_ok() { 1 } else { MAX_PENDING };
     let under_way = || Wait::new("moves that are not over");
     if pending.moving.len() >= max_pending {
@@ -368,7 +368,7 @@ struct Pending {
 }
 
 impl Pending {
-    fn of(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
+    fn from_state(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
         let mut pending = Self { moving: BTreeSet::new(), approved: false, any: false };
         // If a move brings gas, this is the address that gets it, otherwise the one that pays.
         let address = |request: &TransferRequest, internal: &InternalTransfer| {

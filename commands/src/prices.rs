@@ -42,7 +42,7 @@ impl Job for Prices {
         for quoted in self.source.read().await.map_err(StepError::Unavailable)? {
             let asset = quoted.asset;
             let at = quoted.at;
-            let recorded = self.bus.read(|state| state.prices.of(asset).map(|price| price.at));
+            let recorded = self.bus.read(|state| state.prices.get(asset).map(|price| price.at));
             let latest = recorded.max(refused.get(&asset).map(|(at, _)| *at));
             if latest.is_some_and(|latest| at <= latest) {
                 continue;

@@ -90,7 +90,7 @@ enum Stage {
 }
 
 impl Stage {
-    fn of(state: &State) -> Self {
+    fn from_state(state: &State) -> Self {
         let Some(open) = state.reserves.open() else {
             let charter = state.charter.in_force().ok();
             let every_s = charter.and_then(|charter| charter.policy.reserves_every_s);
@@ -139,7 +139,7 @@ impl Job for Epochs {
         _: &&'static str,
         progress: &mut SigningProgress,
     ) -> Result<Next, StepError> {
-        match self.proofs.bus.read(Stage::of) {
+        match self.proofs.bus.read(Stage::from_state) {
             Stage::Closed(None) => Ok(Next::Done),
             Stage::Closed(Some(due)) if due > self.proofs.bus.now() => {
                 Ok(Next::Wait(Wait::new("the next epoch is due then").until(due)))
@@ -225,7 +225,7 @@ impl Epochs {
         let opened_at = self.proofs.bus.read(|state| state.reserves.opened_at());
         let mut is_news = false;
         for network in networks {
-            let compared = last.of(*network).filter(|compared| Some(compared.at) >= opened_at);
+            let compared = last.get(*network).filter(|compared| Some(compared.at) >= opened_at);
             let events = compared.and_then(|compared| {
                 let count_wallets = |open: &Epoch| counted(open, *network, &compared);
                 self.proofs.bus.read(|state| state.reserves.current(epoch).ok().map(count_wallets))

@@ -70,7 +70,7 @@ async fn daily_amounts(context: &PageContext, asset: Asset) -> Result<Vec<Amount
     for row in &rows {
         booked.push((row.text("day"), row.read("held")?));
     }
-    Ok(fill_days(&booked, Date::of(context.now)))
+    Ok(fill_days(&booked, Date::from_timestamp(context.now)))
 }
 
 /// `booked` has the days with bookings, newest first. On other days, the balance of the day before is still true.

@@ -207,7 +207,7 @@ fn wallet_options(
         wallets.sort_by_key(|(id, tier)| (Some(*id) != current, *tier));
         let options = wallets.into_iter().map(|(id, tier)| {
             let value = id.to_string();
-            let label = state.labels.of(LabelTarget::Wallet(id));
+            let label = state.labels.get(LabelTarget::Wallet(id));
             let label = label.map_or_else(|| format!("…{}", short_id(&value)), ToString::to_string);
             let words = format!("{label} ({})", tier.name());
             Choice { value, words }

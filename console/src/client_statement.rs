@@ -92,7 +92,7 @@ struct PostingLine {
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
     let client = context.row(&CLIENTS, id).await?;
-    let today = Date::of(context.now);
+    let today = Date::from_timestamp(context.now);
     let requested: RequestedDays = context.query()?;
     // Nobody knows the balance of a later day.
     let to = requested.to.map_or(today, |to| to.min(today));

@@ -143,7 +143,7 @@ impl PageContext {
     }
 
     pub(super) fn label(&self, labelled: LabelTarget) -> Option<String> {
-        self.state(|state| state.labels.of(labelled).map(ToString::to_string))
+        self.state(|state| state.labels.get(labelled).map(ToString::to_string))
     }
 
     /// Reads the parameters of the URL.
@@ -292,7 +292,7 @@ impl Page {
     }
 
     /// A page of the compliance server, which has its own sections.
-    pub fn of_compliance(
+    pub fn for_compliance(
         title: &str,
         main: &impl Template,
         section_paths: &[(&'static str, &'static str)],

@@ -314,7 +314,7 @@ fn period_choices(now: Timestamp) -> Vec<Choice> {
 /// The first and the last day of a period, which is a month (`2026-11`) or a number of days until today.
 fn period_bounds(period: &str, now: Timestamp) -> Option<(Date, Date)> {
     if let Ok(days) = period.parse::<u64>() {
-        let today = Date::of(now);
+        let today = Date::from_timestamp(now);
         return Some((today.minus(days.checked_sub(1)?), today));
     }
     let first_day = |month: &str| format!("{month}-01").parse::<Date>().ok();

@@ -333,7 +333,7 @@ async fn check_form(
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
         "destination": destination, "fee_cap": fee_cap, "reference": reference, "call": call,
-        "ordered": reference.map(|_| Date::of(context.now).to_string()),
+        "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is an answer for the person, but damage must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {

@@ -46,6 +46,6 @@ fn find_fact(state: &State, id: &str) -> Option<ChainFact> {
     let transfer = id.parse::<TransferId>().ok().and_then(|id| state.transfers.get(&id));
     // The facts about a batch count for all of its members.
     let batch = transfer.and_then(|transfer| state.transfers.get(&transfer.batch()?));
-    let facts = [deposit, difference, batch.or(transfer).and_then(ChainFact::of_transfer)];
+    let facts = [deposit, difference, batch.or(transfer).and_then(ChainFact::for_transfer)];
     facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
 }

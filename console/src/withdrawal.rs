@@ -138,7 +138,7 @@ struct Rules {
 /// `decision` is that of a transfer, as the log has it.
 pub(super) fn rules(decision: &Value) -> Option<Markup> {
     decision.get("verdicts")?;
-    let verdicts = Row::of(decision).rows("verdicts");
+    let verdicts = Row::from_json(decision).rows("verdicts");
     let passed = verdicts.iter().filter(|verdict| verdict.get("passed") == true).count();
     Some(markup(&Rules { passed, verdicts }))
 }
@@ -148,8 +148,8 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let caller = &context.caller;
     let details = endpoint(&TRANSFERS)?.details;
     let item = application.item(caller, &TRANSFERS, details, id.to_string()).await?;
-    let item = Row::of(&item);
-    let row = Row::of(item.get("transaction"));
+    let item = Row::from_json(&item);
+    let row = Row::from_json(item.get("transaction"));
     let timeline = Timeline {
         item: &item,
         row: &row,
@@ -319,7 +319,7 @@ impl Timeline<'_> {
 
     /// Who gave the answer that the entry records.
     fn answer(&self, at: u64, did: &str) -> String {
-        let answer = row_at(Row::of(self.item.get("proposal")).rows("answers"), at);
+        let answer = row_at(Row::from_json(self.item.get("proposal")).rows("answers"), at);
         format!("{did} by {}", answerer(&answer, (self.name)(answer.text("approver"))))
     }
 
@@ -410,7 +410,7 @@ mod tests {
             ],
         });
         let row = Row(row.as_object().unwrap().clone());
-        let item = Row::of(&item);
+        let item = Row::from_json(&item);
         let now = time.parse().unwrap();
         let name = |id: &str| person(id, "ada");
         let tokens = Tokens::default();
@@ -455,7 +455,7 @@ mod tests {
         let refused = |item: &Value, at| {
             let now = Timestamp::EPOCH;
             let tokens = &tokens;
-            let item = &Row::of(item);
+            let item = &Row::from_json(item);
             let timeline = Timeline { item, row: &row, name: &name, now, cosigned: 0, tokens };
             timeline.refusal(at).detail.map(|shown| shown.0)
         };

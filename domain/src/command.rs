@@ -252,7 +252,7 @@ pub enum Command {
     // Deposits.
     /// Records a deposit that is in a block.
     SeeDeposit {
-        /// Computed from the deposit's place on its chain, by [`DepositId::of`].
+        /// Computed from the deposit's place on its chain, by [`DepositId::derive`].
         deposit: DepositId,
         seen: DepositSeen,
     },

@@ -115,7 +115,7 @@ impl Counterparties {
     }
 
     /// The institution with this TLS key, if its review isn't overdue.
-    pub fn of_key(&self, tls_key: &Digest, now: Timestamp) -> Option<&Counterparty> {
+    pub fn by_tls_key(&self, tls_key: &Digest, now: Timestamp) -> Option<&Counterparty> {
         self.get(self.by_key.get(tls_key)?).filter(|counterparty| now < counterparty.review_by)
     }
 

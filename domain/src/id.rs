@@ -94,7 +94,7 @@ impl DepositId {
     /// Derived from the place on the chain, so that seeing a deposit twice gives the same id.
     /// `place` is as in [`DepositSeen::place`](crate::deposit::DepositSeen::place).
     #[must_use]
-    pub fn of(network: crate::Network, place: &str) -> Self {
+    pub fn derive(network: crate::Network, place: &str) -> Self {
         Self(derived("strongroom/deposit/v1", &[network.name(), place]))
     }
 }
@@ -132,7 +132,7 @@ fn date_of(id: Uuid) -> Timestamp {
 impl AccountId {
     /// The client's account in this token, which the first deposit opens.
     #[must_use]
-    pub fn of(client: ClientId, token: crate::Asset) -> Self {
+    pub fn derive(client: ClientId, token: crate::Asset) -> Self {
         Self(derived("strongroom/account/v1", &[&client.to_string(), &token.to_string()]))
     }
 

@@ -102,7 +102,7 @@ pub struct Labels {
 
 impl Labels {
     /// The present label.
-    pub fn of(&self, labelled: LabelTarget) -> Option<&Label> {
+    pub fn get(&self, labelled: LabelTarget) -> Option<&Label> {
         self.given.get(&labelled)?.last_key_value().map(|(_, label)| label)
     }
 
@@ -134,7 +134,7 @@ impl Aggregate for Labels {
     fn decide(&self, changed: LabelChanged) -> Result<Vec<LabelEvent>, Refusal> {
         let labelled = changed.labelled;
         let label = &changed.label;
-        let before = self.of(labelled);
+        let before = self.get(labelled);
         if before == Some(label) {
             return match changed.proposal {
                 // A client of the API repeats its request if the answer got lost.

@@ -70,7 +70,7 @@ impl ChainFact {
     }
 
     /// Returns the fact on which a transfer's end depends: that it is paid if the log has confirmed it, or else unpaid.
-    pub fn of_transfer(transfer: &Transfer) -> Option<Self> {
+    pub fn for_transfer(transfer: &Transfer) -> Option<Self> {
         let Transfer::Confirmed(payment) = transfer else { return Self::unpaid(transfer) };
         Some(Self::Paid(payment.attempts.request.intent.transfer))
     }

@@ -23,7 +23,7 @@ pub struct DateError;
 
 impl Date {
     /// The day that contains this time.
-    pub const fn of(time: Timestamp) -> Self {
+    pub const fn from_timestamp(time: Timestamp) -> Self {
         Self(time.micros() / MICROS_PER_DAY)
     }
 
@@ -53,7 +53,7 @@ impl FromStr for Date {
     type Err = DateError;
 
     fn from_str(text: &str) -> Result<Self, DateError> {
-        format!("{text}T00:00:00.000000Z").parse().ok().map(Self::of).ok_or(DateError)
+        format!("{text}T00:00:00.000000Z").parse().ok().map(Self::from_timestamp).ok_or(DateError)
     }
 }
 
@@ -81,7 +81,7 @@ impl ProposalId {
 impl Intent {
     /// The day of its order. `None` if it has no reference.
     pub fn ordered(&self) -> Option<Date> {
-        self.reference.as_ref().map(|_| Date::of(self.transfer.date()))
+        self.reference.as_ref().map(|_| Date::from_timestamp(self.transfer.date()))
     }
 }
 
@@ -147,8 +147,8 @@ mod tests {
     #[test]
     fn a_day_has_one_spelling() {
         let noon: Timestamp = "2026-12-21T12:00:00.000000Z".parse().unwrap();
-        assert_eq!("2026-12-21".parse(), Ok(Date::of(noon)));
-        assert_eq!(Date::of(noon).to_string(), "2026-12-21");
+        assert_eq!("2026-12-21".parse(), Ok(Date::from_timestamp(noon)));
+        assert_eq!(Date::from_timestamp(noon).to_string(), "2026-12-21");
         for wrong in ["", "2026-2-1", "2026-02-30", "20261221", "2026-12-21T00:00:00.000000Z"] {
             assert_eq!(wrong.parse::<Date>(), Err(DateError), "{wrong}");
         }

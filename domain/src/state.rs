@@ -393,12 +393,12 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let account = self.accounts.entry(id).or_default();
-        let claimed_before = AccountTotals::of(account);
+        let claimed_before = AccountTotals::from_account(account);
         let total_before = account.active().ok().map(|claim| claim.total);
         account.evolve(event, time)?;
         let Ok(claim) = account.active() else { return Ok(()) };
         let sums = self.claimed.entry(claim.asset.without_item()).or_default();
-        sums.replace(claimed_before, AccountTotals::of(account));
+        sums.replace(claimed_before, AccountTotals::from_account(account));
         self.reserves.record_claim(id, total_before, claim);
         let is_new = total_before.is_none();
         if is_new {
@@ -533,7 +533,7 @@ impl State {
             let tokens = charter.policy.tokens.on(network);
             let token_deposits = tokens.map(|(token, _)| {
                 let place = DepositSeen::place_in(&seen.place, token);
-                DepositId::of(network, &place)
+                DepositId::derive(network, &place)
             });
             same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
         }
@@ -607,11 +607,11 @@ impl State {
         let request_before = transfer.request().cloned();
         // This comes before the event, because a transfer that is over has no current attempts.
         self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.observations);
-        let fact_before = ChainFact::of_transfer(transfer);
+        let fact_before = ChainFact::for_transfer(transfer);
         transfer.evolve(event, time)?;
         // Observers have said nothing about a later attempt, or another block.
         let observations = &mut self.reconciliation.observations;
-        if let Some(fact) = fact_before.filter(|_| fact_before != ChainFact::of_transfer(transfer))
+        if let Some(fact) = fact_before.filter(|_| fact_before != ChainFact::for_transfer(transfer))
         {
             observations.forget(fact);
         }
@@ -675,7 +675,7 @@ impl State {
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
         {
-            self.moved.insert(DepositId::of(intent.network(), transaction.as_str()));
+            self.moved.insert(DepositId::derive(intent.network(), transaction.as_str()));
         }
     }
 
@@ -693,7 +693,7 @@ impl State {
             && !request.is_batch()
             && self.is_own_address(network, &request.intent.destination)
         {
-            let id = DepositId::of(network, transaction.as_str());
+            let id = DepositId::derive(network, transaction.as_str());
             self.own_payments.insert(id);
             self.closed.add(ClosedItem::OwnPayment(id), time);
         }
@@ -729,7 +729,7 @@ impl State {
         if let TransferEvent::Requested(requested) = event
             && requested.proposal.is_some()
         {
-            self.usage.count(usage::CountedRequest::of(requested, time));
+            self.usage.count(usage::CountedRequest::from_event(requested, time));
         } else if self.frees_limits(id) {
             self.usage.free(id);
         } else if transfer.is_over() {
@@ -742,7 +742,7 @@ impl State {
     pub fn digest(&self) -> Result<Digest, serde_json::Error> {
         // Maps are sorted, and fields are in the order of their declaration, so the bytes are the
         // same everywhere.
-        serde_json::to_vec(self).map(|bytes| Digest::of(&bytes))
+        serde_json::to_vec(self).map(|bytes| Digest::sha256(&bytes))
     }
 }
 
@@ -758,7 +758,7 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
     };
     let ids = complete
         .values()
-        .map(|attempt| DepositId::of(network, attempt.signed.transaction.as_str()));
+        .map(|attempt| DepositId::derive(network, attempt.signed.transaction.as_str()));
     ids.map(|id| ClosedItem::Deposit { id, block }).collect()
 }
 

@@ -174,7 +174,7 @@ impl<'a> Rows<'a> {
     /// The rows of another report: to read them, or to fill a report that has no fold of its own. Reports before this
     /// one in [`crate::REPORTS`] contain the event already.
     #[must_use]
-    pub const fn of_report(&self, report: &'static Projection) -> Self {
+    pub const fn for_projection(&self, report: &'static Projection) -> Self {
         Self { db: self.db, report, position: self.position }
     }
 

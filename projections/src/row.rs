@@ -14,7 +14,7 @@ pub struct Row(pub Map<String, Value>);
 
 impl Row {
     /// Returns the fields of a JSON object. Any other value has none.
-    pub fn of(object: &Value) -> Self {
+    pub fn from_json(object: &Value) -> Self {
         Self(object.as_object().cloned().unwrap_or_default())
     }
 
@@ -35,7 +35,7 @@ impl Row {
 
     /// Returns the objects in a column that contains a list.
     pub fn rows(&self, column: &str) -> Vec<Self> {
-        self.get(column).as_array().into_iter().flatten().map(Self::of).collect()
+        self.get(column).as_array().into_iter().flatten().map(Self::from_json).collect()
     }
 
     /// The position of the log entry that created the row.

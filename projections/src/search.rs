@@ -191,7 +191,7 @@ impl View<'_> {
                 continue;
             }
             let key = report.key.first().copied().unwrap_or_default();
-            let filter = Filter::equals(key, id).of_clients(clients.cloned());
+            let filter = Filter::equals(key, id).for_clients(clients.cloned());
             results.extend(self.find(report, &filter)?.map(|row| (report, row)));
         }
         Ok(results)

@@ -105,7 +105,7 @@ impl Filter {
     }
 
     #[must_use]
-    pub fn of_clients(self, clients: Option<BTreeSet<ClientId>>) -> Self {
+    pub fn for_clients(self, clients: Option<BTreeSet<ClientId>>) -> Self {
         Self { clients, ..self }
     }
 

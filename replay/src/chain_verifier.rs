@@ -127,7 +127,7 @@ impl ChainVerifier {
                 "the checkpoint belongs to {origin}, but this log is {own}: use a checkpoint of this \
                  log"
             );
-            return Err(Finding::of(Fault::BadCheckpoint, message));
+            return Err(Finding::from_fault(Fault::BadCheckpoint, message));
         }
         // A root takes several hashes, so it isn't computed for every entry.
         if tree.size != position {
@@ -155,7 +155,7 @@ impl ChainVerifier {
             "the checkpoint belongs to {origin}, whose keys were replaced in an entry that it covers: \
              use the log's new policy, and a checkpoint by its new keys"
         );
-        Err(Finding::of(Fault::BadCheckpoint, message))
+        Err(Finding::from_fault(Fault::BadCheckpoint, message))
     }
 
     /// Refuses a checkpoint from before or after another resumption of the log. It has another root because a quorum gave
@@ -180,7 +180,7 @@ impl ChainVerifier {
         } else {
             return Ok(());
         };
-        Err(Finding::of(Fault::BadCheckpoint, message))
+        Err(Finding::from_fault(Fault::BadCheckpoint, message))
     }
 
     /// Checks the end of the log.
@@ -188,7 +188,7 @@ impl ChainVerifier {
         let head = self.head();
         if head.position.get() == 0 {
             let message = "the log has no entries: expected a charter";
-            return Err(Finding::of(Fault::Truncated, message));
+            return Err(Finding::from_fault(Fault::Truncated, message));
         }
         if let Some(pinned) = self.expected.head.filter(|pinned| pinned.position > head.position) {
             return Err(Finding::truncated(head, format!("entry {}", pinned.position)));

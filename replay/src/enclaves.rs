@@ -101,7 +101,7 @@ impl Collateral {
     fn outcome(&self, quote: Option<&Bytes>, statement: &str) -> EnclaveOutcome {
         let Some(quote) = quote else { return EnclaveOutcome::NoProof };
         // Report data has 64 bytes, so zeros follow the hash.
-        let report_data = [Digest::of(statement.as_bytes()).0, [0; 32]].concat();
+        let report_data = [Digest::sha256(statement.as_bytes()).0, [0; 32]].concat();
         self.verify(quote.as_slice(), &report_data)
             .map_or_else(EnclaveOutcome::Invalid, EnclaveOutcome::Valid)
     }

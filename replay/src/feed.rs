@@ -86,7 +86,7 @@ impl Feed<'_> {
     /// Returns the next entry, or `None` at the end.
     pub(crate) fn next(&mut self) -> Result<Option<Prepared>, Finding> {
         match self {
-            Self::Direct(source) => Ok(source.read()?.map(|raw| Prepared::of(raw, Depth::Rules))),
+            Self::Direct(source) => Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Rules))),
             Self::Threads(threads) => threads.next(),
         }
     }
@@ -147,7 +147,7 @@ impl Worker {
         let (checked_pairs, to_free) = channel();
         let thread = std::thread::spawn(move || {
             let send = |raw: Vec<Raw>, end| {
-                let entries = raw.into_iter().map(|raw| Prepared::of(raw, depth)).collect();
+                let entries = raw.into_iter().map(|raw| Prepared::from_raw(raw, depth)).collect();
                 out.send(Batch { entries, end }).is_ok()
             };
             loop {

@@ -80,13 +80,13 @@ impl Finding {
     }
 
     /// A fault of the whole log.
-    pub fn of(fault: Fault, message: impl Into<String>) -> Self {
+    pub fn from_fault(fault: Fault, message: impl Into<String>) -> Self {
         Self { fault, position: None, message: message.into() }
     }
 
     /// A fault of a file's content.
     pub fn in_file(fault: Fault, path: &Path, reason: impl Display) -> Self {
-        Self::of(fault, format!("{}: {reason}", path.display()))
+        Self::from_fault(fault, format!("{}: {reason}", path.display()))
     }
 
     /// A file that can't be read or written.
@@ -96,7 +96,7 @@ impl Finding {
 
     /// Something else that can't be read or written. The reason must name it.
     pub fn unreadable(reason: impl Display) -> Self {
-        Self::of(Fault::Unreadable, reason.to_string())
+        Self::from_fault(Fault::Unreadable, reason.to_string())
     }
 
     /// Adds how many entries were read before the source failed.
@@ -120,13 +120,13 @@ impl From<ExportError> for Finding {
             ExportError::TooLong { .. } | ExportError::Newline { .. } => Fault::Malformed,
             ExportError::Io(_) => Fault::Unreadable,
         };
-        Self::of(fault, error.to_string())
+        Self::from_fault(fault, error.to_string())
     }
 }
 
 impl From<Refusal> for Finding {
     fn from(refusal: Refusal) -> Self {
-        Self::of(Fault::Violation, refusal.to_string())
+        Self::from_fault(Fault::Violation, refusal.to_string())
     }
 }
 

@@ -45,7 +45,7 @@ struct Link {
 }
 
 impl Prepared {
-    pub(crate) fn of(raw: Raw, depth: Depth) -> Self {
+    pub(crate) fn from_raw(raw: Raw, depth: Depth) -> Self {
         let bytes = &raw.pair.entry;
         let entry = match EntryRef::parse(bytes) {
             Ok(entry) => entry,

@@ -146,7 +146,7 @@ pub struct AuditorData {
 pub type Balances = BTreeMap<(Address, Asset), Amount>;
 
 fn bad(reason: impl Into<String>) -> Finding {
-    Finding::of(Fault::BadReserves, reason)
+    Finding::from_fault(Fault::BadReserves, reason)
 }
 
 /// Verifies that wallets hold what clients are owed, if the institution hides its totals. `folder` has the files that it
@@ -278,7 +278,7 @@ pub fn reserves(
         return Err(match state.reserves.current(number) {
             Ok(_) => Finding::truncated(state.head, format!("the seal of epoch {number}")),
             Err(_) => {
-                Finding::of(Fault::NotThere, format!("the log doesn't seal an epoch {number}"))
+                Finding::from_fault(Fault::NotThere, format!("the log doesn't seal an epoch {number}"))
             }
         });
     };

@@ -101,7 +101,7 @@ pub(crate) fn signatures(
 
 /// Also accepts a quarantined key, because it may have signed before.
 fn wallet(state: &State, id: WalletId) -> Result<WalletContext<'_>, EventError> {
-    WalletContext::of(state, id).map_err(|_| EventError::Unknown)
+    WalletContext::from_state(state, id).map_err(|_| EventError::Unknown)
 }
 
 fn check_cosigner_proof(
@@ -113,7 +113,7 @@ fn check_cosigner_proof(
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
     let log = state.charter.in_force().map_err(|_| EventError::Unknown)?.log;
     let text = statement::spend_proof(log, id, proven.epoch, active.proven_as());
-    let places = CosignerSet::of_key(active).map_err(KeyAddressError::from)?;
+    let places = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
     let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
     let descriptor = &places.descriptor;
@@ -141,7 +141,7 @@ fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), E
     }
     let attempt = attempts(state, id)?.current.attempt;
     let checked =
-        TransferContext::of(state, id).and_then(|context| strongroom_chains::check(&context, time));
+        TransferContext::from_state(state, id).and_then(|context| strongroom_chains::check(&context, time));
     checked.map(drop).map_err(|refusal| EventError::Attempt { attempt, reason: refusal.reason })
 }
 
@@ -155,10 +155,10 @@ fn check_partial_signature(
     let attempt = partial.attempt;
     let wrong = EventError::Partial { attempt, place: partial.place };
     let wallet = wallet(state, attempts.request.intent.wallet)?;
-    let Ok(chain) = Chain::of(wallet.holding.network) else { return Err(wrong) };
+    let Ok(chain) = Chain::for_network(wallet.holding.network) else { return Err(wrong) };
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
-    let places = CosignerSet::of_key(wallet.key)?;
+    let places = CosignerSet::from_key(wallet.key)?;
     let place = usize::from(partial.place).checked_sub(1);
     let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
     let (Some(place), Some(signatures)) = (place, signatures) else { return Err(wrong) };

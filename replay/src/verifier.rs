@@ -85,7 +85,7 @@ impl Verifier {
     /// Checks the next entry. Must not be called again after an error.
     pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<(), Finding> {
         let pair = RawEntry { entry: entry.to_vec(), payload: payload.to_vec() };
-        let prepared = Prepared::of(Raw { stored_position: None, pair }, Depth::Rules);
+        let prepared = Prepared::from_raw(Raw { stored_position: None, pair }, Depth::Rules);
         self.check(&prepared).map_err(|stop| match stop {
             Stop::Chain(error) => error.into(),
             Stop::Found(finding) => finding,
@@ -96,7 +96,7 @@ impl Verifier {
         let recorded = match &prepared.recorded {
             Some(Ok(recorded)) => recorded,
             Some(Err(error)) => return Err(error.clone().into()),
-            None => return Err(Finding::of(Fault::Unreadable, "the entry was not decoded")),
+            None => return Err(Finding::from_fault(Fault::Unreadable, "the entry was not decoded")),
         };
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();

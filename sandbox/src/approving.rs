@@ -53,7 +53,7 @@ impl ApprovingPrograms {
         let mut orders = self.orders.lock().expect("the orders");
         let reference = format!("payout-{}", orders.len());
         request["reference"] = json!(reference);
-        request["ordered"] = json!(Date::of(SystemTime::now().into()));
+        request["ordered"] = json!(Date::from_timestamp(SystemTime::now().into()));
         orders.insert(reference, request.clone());
         request
     }

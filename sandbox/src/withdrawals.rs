@@ -45,7 +45,7 @@ pub(crate) struct Speaker {
 }
 
 impl Speaker {
-    pub(crate) fn of(person: &Person) -> Self {
+    pub(crate) fn new(person: &Person) -> Self {
         Self {
             id: person.id.clone(),
             token: std::fs::read_to_string(&person.token_file).expect("a token").trim().to_owned(),
@@ -113,8 +113,8 @@ impl Withdrawals {
         Self {
             http: reqwest::Client::builder().no_proxy().build().expect("a client"),
             url: strongroom.desk.url.clone(),
-            initiator: Speaker::of(&institution.initiator),
-            approvers: institution.approvers.iter().take(2).map(Speaker::of).collect(),
+            initiator: Speaker::new(&institution.initiator),
+            approvers: institution.approvers.iter().take(2).map(Speaker::new).collect(),
             custody,
             asset: network.native_asset(),
             destination,
@@ -126,7 +126,7 @@ impl Withdrawals {
 
     /// The same of a token, on an EVM network. The fees come out of the native coins.
     #[must_use]
-    pub fn of_token(self, strongroom: &Deployment) -> Self {
+    pub fn with_token(self, strongroom: &Deployment) -> Self {
         let contract = strongroom.networks.ethereum.deploy(COIN);
         let token = format!("{}/usdx", self.custody.network).parse().expect("an asset");
         strongroom.desk.admit(token, &format!("erc20:{contract}"));

@@ -56,7 +56,7 @@ impl Drop for WipedKey {
 }
 
 impl Cosigner {
-    pub fn of(seed: Secret) -> Self {
+    pub fn from_seed(seed: Secret) -> Self {
         Self { seed, curve: Secp256k1::signing_only() }
     }
 
@@ -79,7 +79,7 @@ impl Cosigner {
 
     /// Opens the key that [`Self::create_or_load`] created.
     pub fn load(sealer: &Sealer, directory: &Path, name: ShareName) -> Result<Self, ShareError> {
-        Ok(Self::of(sealer.open_file(&name.path(directory), &context(name))?))
+        Ok(Self::from_seed(sealer.open_file(&name.path(directory), &context(name))?))
     }
 
     /// Descriptors name the master key by its fingerprint (BIP 32).

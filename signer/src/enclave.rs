@@ -41,7 +41,7 @@ fn proof_from(folder: &Path, statement: &str) -> Result<Option<Bytes>, EnclaveEr
         other => return Err(EnclaveError::OtherType(other.to_owned())),
     }
     // Report data has 64 bytes, so zeros follow the hash.
-    let report_data = [Digest::of(statement.as_bytes()).0, [0; 32]].concat();
+    let report_data = [Digest::sha256(statement.as_bytes()).0, [0; 32]].concat();
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     // Gramine takes the data when the file is closed, which `write` does before it returns.
     fs::write(folder.join("user_report_data"), report_data).map_err(failed("user_report_data"))?;

@@ -166,27 +166,27 @@ impl RequiredPositions {
     }
 
     /// The last entry about a transfer, or 0 if there is nothing to sign.
-    pub fn of_transfer(&self, id: TransferId) -> u64 {
+    pub fn for_transfer(&self, id: TransferId) -> u64 {
         self.transfers.get(&id).copied().unwrap_or_default()
     }
 
     /// The entry that a spend proof relies on.
-    pub fn of_spend_proof(&self, id: KeyId) -> u64 {
+    pub fn for_spend_proof(&self, id: KeyId) -> u64 {
         self.proofs.get(&id).copied().unwrap_or_default()
     }
 
     /// The entry that a key's signature in a proof of reserves relies on.
-    pub const fn of_reserves(&self) -> u64 {
+    pub const fn for_reserves(&self) -> u64 {
         self.reserves
     }
 
     /// The entry that the first round of a ceremony relies on.
-    pub fn of_ceremony_start(&self, id: KeyId) -> u64 {
+    pub fn for_ceremony_start(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.begun)
     }
 
     /// The entry that the later rounds of a ceremony rely on.
-    pub fn of_ceremony_rounds(&self, id: KeyId) -> u64 {
+    pub fn for_ceremony_rounds(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.dealt)
     }
 
@@ -201,7 +201,7 @@ impl RequiredPositions {
     }
 
     /// The entry that a round of a change of shares relies on.
-    pub fn of_change(&self, id: KeyId, round: u16) -> u64 {
+    pub fn for_change(&self, id: KeyId, round: u16) -> u64 {
         let position = |change: &Ceremony| if round <= 1 { change.begun } else { change.dealt };
         self.changes.get(&id).map_or(0, position)
     }

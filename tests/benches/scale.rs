@@ -302,7 +302,7 @@ fn visit(export: &Path) {
 
 /// Says how many QR codes have this data.
 fn codes(data: &[u8]) -> String {
-    match AnimatedQr::of(Content::Ours, data) {
+    match AnimatedQr::new(Content::Ours, data) {
         Ok(mut codes) => {
             // Such as `UR:X-STRONGROOM/1-9/…`.
             let text = codes.next_text().unwrap();

@@ -145,7 +145,7 @@ impl Application {
     ) -> Result<Option<views::PsbtImported>, Failure> {
         let mut imported: Option<views::PsbtImported> = None;
         for place in 1..=MAX_COSIGNERS {
-            let key = once.clone().part(&place.to_string()).of(caller);
+            let key = once.clone().part(&place.to_string()).into_key(caller);
             let Some(outcome) = self.bus().answered(&key).await? else { continue };
             let attempt = outcome.subject.get("attempt").and_then(Value::as_u64);
             let attempt = attempt.and_then(|number| number.try_into().ok());

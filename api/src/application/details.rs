@@ -325,7 +325,7 @@ const EFFECT: ComputedField = ComputedField {
         let transfer = row.read("transaction")?;
         let key = row.read("key")?;
         let unsigned = row.read("unsigned")?;
-        let call = call_intent(&Row::of(row.get(PARENT)))?;
+        let call = call_intent(&Row::from_json(row.get(PARENT)))?;
         let effect = application
             .bus()
             .read(|state| decode_attempt(state, transfer, key, &unsigned, call.as_ref()));
@@ -381,7 +381,7 @@ fn decode_attempt(
     call: Option<&Intent>,
 ) -> Option<DecodedTx> {
     let wallet = state.keys.get(&key)?.existing().ok()?.wallet?;
-    let context = WalletContext::of(state, wallet).ok()?;
+    let context = WalletContext::from_state(state, wallet).ok()?;
     // Once a transfer is confirmed or closed, the state has only its id, and not what was requested.
     let request = state.transfers.get(&transfer).and_then(Transfer::request);
     let context = request

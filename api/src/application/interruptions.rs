@@ -91,12 +91,12 @@ fn stopped_wallet(
         _ => return None,
     };
     let covers = FreezeScope::Wallet(wallet).to_string();
-    let label = state.labels.of(LabelTarget::Wallet(wallet)).map(ToString::to_string);
+    let label = state.labels.get(LabelTarget::Wallet(wallet)).map(ToString::to_string);
     Some(views::Interruption { covers, label, everything: false, reason })
 }
 
 fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
-    let label_of = |labelled: LabelTarget| state.labels.of(labelled).map(ToString::to_string);
+    let label_of = |labelled: LabelTarget| state.labels.get(labelled).map(ToString::to_string);
     let label = match &frozen.scope {
         FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
         FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),

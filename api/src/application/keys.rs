@@ -147,7 +147,7 @@ impl Application {
         let networks: Vec<&Chain> = self.bus().read(|state| {
             let policy = state.charter.in_force().ok().map(|charter| &charter.policy);
             let networks = policy.into_iter().flat_map(|policy| policy.confirmations.keys());
-            networks.filter_map(|network| Chain::of(*network).ok()).collect()
+            networks.filter_map(|network| Chain::for_network(*network).ok()).collect()
         });
         // Other keys have no shape. The command refuses cosigners of them, so any shape will do here.
         let shape = shape_of(protocol).unwrap_or(ScriptType::P2wsh);
@@ -315,7 +315,7 @@ impl Application {
             Ok::<_, Failure>((holding.network, active))
         })?;
         let places = self.stop_if_corrupt(places_of(&active))?;
-        let chain = Chain::of(network).map_err(|error| Failure::Malformed(error.to_string()))?;
+        let chain = Chain::for_network(network).map_err(|error| Failure::Malformed(error.to_string()))?;
         let [deposit, change] = places.descriptor.export_branches(chain.key_kind);
         Ok(views::WalletDescriptor {
             wallet: id.to_string(),
@@ -330,7 +330,7 @@ impl Application {
 /// Other keys have no cosigners, which is the caller's mistake. If the log's descriptor doesn't match its
 /// cosigners, the log is corrupt.
 fn places_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
-    CosignerSet::of_key(active).map_err(|error| match error {
+    CosignerSet::from_key(active).map_err(|error| match error {
         CosignerSetError::Protocol { .. } => Failure::Malformed(error.to_string()),
         CosignerSetError::Signer { .. }
         | CosignerSetError::Cosigner { .. }

@@ -185,7 +185,7 @@ impl Application {
         command: Command,
         response: serde_json::Value,
     ) -> Result<Outcome, Failure> {
-        let key = once.of(caller);
+        let key = once.into_key(caller);
         // A repeated request creates nothing, so it gets its answer even if the budget is spent.
         if let Err(spent) = self.0.budgets.take(caller, &command)
             && self.bus().answered(&key).await?.is_none()

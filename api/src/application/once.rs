@@ -25,24 +25,24 @@ impl IdempotentRequest {
         body.sort_all_objects();
         // Neither the route nor this JSON contains a line end, so two requests never have the same text.
         let request = format!("{route}\n{body}");
-        Ok(Self { key: key.to_owned(), request_sha256: Digest::of(request.as_bytes()) })
+        Ok(Self { key: key.to_owned(), request_sha256: Digest::sha256(request.as_bytes()) })
     }
 
     /// A request that nobody can repeat.
     pub(crate) fn unrepeatable() -> Self {
-        Self { key: uuid::Uuid::now_v7().to_string(), request_sha256: Digest::of(b"") }
+        Self { key: uuid::Uuid::now_v7().to_string(), request_sha256: Digest::sha256(b"") }
     }
 
     /// Returns a key of its own for one of several commands that the same request needs. It contains
     /// spaces, so no caller can send it.
     pub(super) fn part(mut self, name: &str) -> Self {
-        self.key = format!("part {name} of {}", Digest::of(self.key.as_bytes()));
+        self.key = format!("part {name} of {}", Digest::sha256(self.key.as_bytes()));
         self
     }
 
     /// Returns the key of this caller's request. It belongs to the person, and not to their token, so that
     /// they can repeat a request with a new token.
-    pub(super) fn of(self, caller: &Caller) -> IdempotencyKey {
+    pub(super) fn into_key(self, caller: &Caller) -> IdempotencyKey {
         IdempotencyKey {
             caller: format!("person:{}", caller.person),
             key: self.key,
@@ -100,9 +100,9 @@ mod tests {
         let mut keys = BTreeSet::new();
         for length in [1, 252, 253, 254, 255] {
             let request = once(&"k".repeat(length), ROUTE, "{}");
-            keys.insert(request.clone().of(&caller).key);
+            keys.insert(request.clone().into_key(&caller).key);
             for part in 1..=10 {
-                let key = request.clone().part(&part.to_string()).of(&caller).key;
+                let key = request.clone().part(&part.to_string()).into_key(&caller).key;
                 assert!(key.len() <= 255, "{key} is too long");
                 let sent = IdempotentRequest::new(&key, ROUTE, serde_json::Value::Null);
                 assert!(sent.is_err(), "a caller can send {key}");

@@ -252,8 +252,8 @@ impl Operation {
     }
 
     /// Callers that are limited to some clients may use it. The function must check whose data it returns and changes.
-    pub(super) fn of_one_client(self) -> Self {
-        Self { permission: self.permission.of_one_client(), ..self }
+    pub(super) fn for_one_client(self) -> Self {
+        Self { permission: self.permission.for_one_client(), ..self }
     }
 
     pub(super) fn under_load(self, load: LoadShedding) -> Self {

@@ -66,7 +66,7 @@ impl Application {
         filter: Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), Failure> {
-        let filter = filter.of_clients(caller.clients.clone());
+        let filter = filter.for_clients(caller.clients.clone());
         let application = self.clone();
         let rows = self.read(move |view| {
             let (mut rows, next) = view.page(report, &filter, page)?;
@@ -95,7 +95,7 @@ impl Application {
         id: impl std::fmt::Display,
     ) -> Result<Row, Failure> {
         let id = id.to_string();
-        let filter = Filter::equals(key_column(report), &id).of_clients(caller.clients.clone());
+        let filter = Filter::equals(key_column(report), &id).for_clients(caller.clients.clone());
         let reports = &self.0.parts.projections;
         let head = self.bus().log().head().position.get();
         reports.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
@@ -113,7 +113,7 @@ impl Application {
         details: &'static [Detail],
         id: String,
     ) -> Result<Value, Failure> {
-        let filter = Filter::equals(key_column(report), &id).of_clients(caller.clients.clone());
+        let filter = Filter::equals(key_column(report), &id).for_clients(caller.clients.clone());
         let application = self.clone();
         let item = self.read(move |view| {
             let Some(mut row) = view.find(report, &filter)? else { return Ok(None) };

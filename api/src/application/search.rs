@@ -24,7 +24,7 @@ pub(super) fn operations() -> Vec<Operation> {
              freezes and destinations.",
             "It returns at most 20 of them. Use a list with filters to get more.",
         )
-        .of_one_client()
+        .for_one_client()
         .pages(&["/search"])
         .list_of::<views::SearchResult>(),
     ]

@@ -40,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator])
             .step_up()
-            .of_one_client()
+            .for_one_client()
             .status(202),
         post(
             "preview-transfer",
@@ -54,7 +54,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "This records nothing, so it needs no `Idempotency-Key`. The answer can change before \
              somebody requests the transfer, for example because a limit is used up.",
         )
-        .permission(Permission::reading(&[Role::Initiator]).of_one_client())
+        .permission(Permission::reading(&[Role::Initiator]).for_one_client())
         .without_key()
         .pages(&["/withdrawals/new"]),
         post_without_body(
@@ -67,7 +67,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "This changes nothing, so it needs no `Idempotency-Key`. Signing starts by itself \
              after the approval.",
         )
-        .permission(Permission::reading(READERS).of_one_client())
+        .permission(Permission::reading(READERS).for_one_client())
         .without_key(),
         post(
             "propose-remedy",
@@ -92,7 +92,7 @@ pub(super) fn operations() -> Vec<Operation> {
              waits for its time lock, for funds or for a higher fee cap.",
         )
         .roles(&[Role::Initiator])
-        .of_one_client()
+        .for_one_client()
         .under_load(LoadShedding::NeverRefused),
     ]
 }
@@ -226,7 +226,7 @@ impl Application {
         let mut intent = self.intent(&caller, &request)?;
         let transfer = intent.transfer;
         // A repeated request gets its first answer, so the node isn't asked again.
-        let earlier = self.bus().answered(&once.clone().of(&caller)).await;
+        let earlier = self.bus().answered(&once.clone().into_key(&caller)).await;
         let is_new = earlier.map_err(|error| naming_transfer(error.into(), transfer))?.is_none();
         if is_new {
             intent = self.complete_intent(&caller, &request, intent).await?;

@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "An account says what the institution owes a client in one asset.",
             )
             .roles(&[Role::Initiator])
-            .of_one_client()
+            .for_one_client()
             .pages(&["/clients/new"])
             .status(201),
         post("request-name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
@@ -59,7 +59,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("derive-address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
             .says("Creates an address at which a client can deposit.", "")
             .roles(&[Role::Initiator])
-            .of_one_client()
+            .for_one_client()
             .status(201),
         post("move-channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
             .says(
@@ -126,7 +126,7 @@ impl Application {
         let account = if asset.is_native() {
             AccountId(Uuid::now_v7())
         } else {
-            AccountId::of(client, asset)
+            AccountId::derive(client, asset)
         };
         let command = Command::OpenAccount { account, client, asset, person: caller.person };
         let response = json!({ "account": account, "client": client, "asset": asset });
@@ -191,7 +191,7 @@ impl Application {
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
         // because the wallet that it created the first time has the label already.
         if let Some(label) = &label
-            && self.bus().answered(&once.clone().of(&caller)).await?.is_none()
+            && self.bus().answered(&once.clone().into_key(&caller)).await?.is_none()
         {
             self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
@@ -360,7 +360,7 @@ impl Application {
         let now = self.bus().now();
         let account = self
             .bus()
-            .read(|state| MoveLimits::of(state, wallet, now).map(|limits| limits.account))?;
+            .read(|state| MoveLimits::for_wallet(state, wallet, now).map(|limits| limits.account))?;
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
         let transfer = TransferId(self.bus().new_id());
@@ -403,7 +403,7 @@ impl Application {
 
     /// What the network's own node had when the log was last compared with it.
     pub fn last_liquidity(&self, network: Network) -> Option<(Timestamp, Liquidity)> {
-        let compared = self.0.parts.last_comparison.as_ref()?.of(network)?;
+        let compared = self.0.parts.last_comparison.as_ref()?.get(network)?;
         Some((compared.at, compared.liquidity?))
     }
 }

@@ -158,7 +158,7 @@ impl Permission {
 
     /// Callers that are limited to some clients may use it. It must return and change only what belongs to them.
     #[must_use]
-    pub const fn of_one_client(self) -> Self {
+    pub const fn for_one_client(self) -> Self {
         Self { concerns_one_client: true, ..self }
     }
 

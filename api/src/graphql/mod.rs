@@ -113,7 +113,7 @@ pub async fn subscribe(
 
 /// The error has the same text and type as REST's problem document.
 fn error(failure: &Failure) -> Error {
-    problem(&serde_json::to_value(ProblemDocument::of(failure)).unwrap_or_default())
+    problem(&serde_json::to_value(ProblemDocument::from_failure(failure)).unwrap_or_default())
 }
 
 fn problem(document: &Value) -> Error {

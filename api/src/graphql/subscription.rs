@@ -170,6 +170,6 @@ impl Executor for Connection {
 }
 
 fn refused(failure: &Failure) -> Response {
-    let detail = ProblemDocument::of(failure).detail;
+    let detail = ProblemDocument::from_failure(failure).detail;
     Response::from_errors(vec![ServerError::new(detail, None)])
 }

@@ -34,7 +34,7 @@ pub async fn check(
     next: Next,
 ) -> Result<Response, Problem> {
     let operation = operation_of(request.method(), &route)?;
-    let peer = Peer::of(socket, request.headers(), shared.sign_in.proxies())?;
+    let peer = Peer::from_request(socket, request.headers(), shared.sign_in.proxies())?;
     request.extensions_mut().insert(peer);
     let authorisation = shared.application.authorisation();
     let load = authorisation.load(operation);

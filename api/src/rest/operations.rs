@@ -135,11 +135,11 @@ static OTHERS: &[Other] = &[
         ],
     ),
     // Reports, and the pages that show them.
-    ("read-accounts", READER.of_one_client(), &[("GET", "/clients")]),
-    ("read-account", READER.of_one_client(), &[("GET", "/clients/{id}")]),
+    ("read-accounts", READER.for_one_client(), &[("GET", "/clients")]),
+    ("read-account", READER.for_one_client(), &[("GET", "/clients/{id}")]),
     (
         "read-postings",
-        READER.of_one_client(),
+        READER.for_one_client(),
         &[
             ("GET", "/api/v1/accounts/{id}/statement"),
             ("GET", "/api/v1/postings/{position}/receipt"),
@@ -148,15 +148,15 @@ static OTHERS: &[Other] = &[
     ),
     ("read-wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
     ("read-wallet", READER, &[("GET", "/wallets/{id}")]),
-    ("read-deposits", READER.of_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
+    ("read-deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
     ("read-keys", READER, &[("GET", "/security/drills"), ("GET", "/security/visits")]),
     ("read-key", READER, &[]),
     (
         "read-transfers",
-        READER.of_one_client(),
+        READER.for_one_client(),
         &[("GET", "/withdrawals"), ("GET", "/destinations")],
     ),
-    ("read-transfer", READER.of_one_client(), &[("GET", "/withdrawals/{id}")]),
+    ("read-transfer", READER.for_one_client(), &[("GET", "/withdrawals/{id}")]),
     ("read-proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
     ("read-queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
     ("read-refusals", READER, &[]),

@@ -40,7 +40,7 @@ pub struct ProblemDocument {
 }
 
 impl ProblemDocument {
-    pub fn of(failure: &Failure) -> Self {
+    pub fn from_failure(failure: &Failure) -> Self {
         use StatusCode as S;
         let new = |kind: &str, title, status: StatusCode| Self {
             kind: format!("/problems/{kind}"),
@@ -113,7 +113,7 @@ impl IntoResponse for Problem {
         if let Failure::Corrupt(reason) = &self.0 {
             tracing::error!(reason, "a request found damaged data");
         }
-        let document = ProblemDocument::of(&self.0);
+        let document = ProblemDocument::from_failure(&self.0);
         let status = StatusCode::from_u16(document.status);
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let mut response = (status, axum::Json(document)).into_response();
@@ -146,7 +146,7 @@ mod tests {
             (Failure::Unavailable(text()), 503, "/problems/unavailable"),
             (Failure::Corrupt(text()), 500, "/problems/corrupt"),
         ] {
-            let document = ProblemDocument::of(&failure);
+            let document = ProblemDocument::from_failure(&failure);
             assert_eq!((document.status, document.kind.as_str()), (status, kind));
         }
     }

@@ -132,7 +132,7 @@ struct RecoveryCodeSignIn {
 }
 
 impl SessionView {
-    fn of(session: &Session, csrf: Option<String>) -> Self {
+    fn new(session: &Session, csrf: Option<String>) -> Self {
         let idle = session.seen_at.plus_seconds(IDLE_S);
         Self {
             session: session.id.clone(),
@@ -148,7 +148,7 @@ impl SessionView {
     }
 
     fn fresh(signed_in: &SignedIn) -> Self {
-        Self::of(&signed_in.session, Some(csrf_token(&signed_in.secret)))
+        Self::new(&signed_in.session, Some(csrf_token(&signed_in.secret)))
     }
 }
 
@@ -246,7 +246,7 @@ async fn sign_in_by_recovery_code(
 #[utoipa::path(get, path = "/api/v1/session", tag = "sign-in",
     responses((status = 200, description = "The session.", body = SessionView)))]
 async fn session(current: CurrentSession) -> Json<SessionView> {
-    Json(SessionView::of(&current.session, Some(csrf_token(&current.secret))))
+    Json(SessionView::new(&current.session, Some(csrf_token(&current.secret))))
 }
 
 /// Signs out.
@@ -296,7 +296,7 @@ async fn sessions(
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
     let sessions = entrance.sign_in.sessions(current.session.person).await?;
-    let items = sessions.iter().map(|session| SessionView::of(session, None)).collect();
+    let items = sessions.iter().map(|session| SessionView::new(session, None)).collect();
     Ok(Json(SessionList { items }))
 }
 

@@ -83,10 +83,10 @@ pub type Connect = fn(Network, Endpoint) -> Result<Arc<dyn ChainNode>, ConnectEr
 /// The client of each chain family, by the namespace in the CAIP-2 ids of its networks.
 pub static CLIENTS: &[(&str, Connect)] = &[
     ("bip122", |network, endpoint| {
-        Ok(Arc::new(BitcoinNode::new(endpoint, strongroom_chains::bitcoin::Chain::of(network)?)?))
+        Ok(Arc::new(BitcoinNode::new(endpoint, strongroom_chains::bitcoin::Chain::for_network(network)?)?))
     }),
     ("eip155", |network, endpoint| {
-        Ok(Arc::new(EthereumNode::new(endpoint, strongroom_chains::ethereum::Chain::of(network)?)?))
+        Ok(Arc::new(EthereumNode::new(endpoint, strongroom_chains::ethereum::Chain::for_network(network)?)?))
     }),
     ("solana", |network, endpoint| Ok(Arc::new(SolanaNode::new(endpoint, network)?))),
     ("tron", |network, endpoint| Ok(Arc::new(TronNode::new(endpoint, network)?))),

@@ -209,7 +209,7 @@ impl Destination {
 
 /// The address that an output script pays. `None` for non-standard scripts.
 pub fn address_of_script(chain: &Chain, script: &[u8]) -> Option<Address> {
-    Destination::of_output(script)?.address(chain).ok()
+    Destination::from_output_script(script)?.address(chain).ok()
 }
 
 /// The x-only form of a compressed key (BIP 340).

@@ -144,7 +144,7 @@ pub(super) fn build_with<K: Into<SpendCondition>>(
         *input = lock.fields(chain)?;
         input.witness_utxo = Some(output(coin.amount, lock.destination(chain)?.script())?);
     }
-    Ok(UnsignedTx::of(chain, psbt)?)
+    Ok(UnsignedTx::validated(chain, psbt)?)
 }
 
 /// Returns a PSBT without any fields. Fails if an input is signed already.

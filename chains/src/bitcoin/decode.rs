@@ -24,7 +24,7 @@ impl UnsignedTx {
             // On Bitcoin Cash, signatures change the id. So before signing, the change has no outpoint
             // that a child could spend.
             change: if has_final_id { change } else { BTreeMap::new() },
-            sign: sign.map(|(path, hash)| SigningPayload::of_hash(Some(path), hash)).collect(),
+            sign: sign.map(|(path, hash)| SigningPayload::from_hash(Some(path), hash)).collect(),
             id: has_final_id.then(|| self.id()),
             ..DecodedTx::default()
         })

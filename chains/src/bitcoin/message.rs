@@ -29,7 +29,7 @@ const MAX_SIGNATURE: usize = 4_000;
 
 impl MessageScheme for Bitcoin {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
-        let chain = Chain::of(sender.network)?;
+        let chain = Chain::for_network(sender.network)?;
         let address = if chain.cash {
             cash::message_address(chain, sender)?
         } else {
@@ -40,16 +40,16 @@ impl MessageScheme for Bitcoin {
             KeyScheme::Shares | KeyScheme::Whole => key_path_hash(script(chain, &address)?, text)?,
             KeyScheme::Cosigners => {
                 // Every cosigner signs the same hash.
-                let payloads = multisig::UnsignedTx::of_message(sender, text)?.payloads(0);
+                let payloads = multisig::UnsignedTx::for_message(sender, text)?.payloads(0);
                 payloads.first().ok_or_else(|| bad("the wallet has no cosigners"))?.digest
             }
         };
-        let sign = SigningPayload::of_hash(Some(sender.from), hash);
+        let sign = SigningPayload::from_hash(Some(sender.from), hash);
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
     fn spellings(&self, sender: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
-        if Chain::of(sender.network).is_ok_and(|chain| chain.cash) {
+        if Chain::for_network(sender.network).is_ok_and(|chain| chain.cash) {
             cash::message_signatures(signature)
         } else {
             vec![encode_witness(&Witness::from_slice(&[signature]))]
@@ -57,7 +57,7 @@ impl MessageScheme for Bitcoin {
     }
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
-        let Ok(chain) = Chain::of(network) else { return false };
+        let Ok(chain) = Chain::for_network(network) else { return false };
         let is_simple = |script| verify_simple(script, text, signature).is_some();
         // Few wallets of clients know BIP 322, so the older form (BIP 137) is valid too.
         cash::verifies_message(chain, address, text, signature)
@@ -78,8 +78,8 @@ fn script(chain: &Chain, address: &Address) -> Result<ScriptBuf, TransactionErro
 /// spends nothing, and it doesn't begin with a block's height as a coinbase must (BIP 34).
 pub(super) fn to_sign(challenge: ScriptBuf, text: &str) -> (Transaction, TxOut) {
     // A tagged hash (BIP 340).
-    let tag = Digest::of(b"BIP0322-signed-message").0;
-    let hash = Digest::of(&[tag.as_slice(), &tag, text.as_bytes()].concat()).0;
+    let tag = Digest::sha256(b"BIP0322-signed-message").0;
+    let hash = Digest::sha256(&[tag.as_slice(), &tag, text.as_bytes()].concat()).0;
     let input_script =
         Builder::new().push_opcode(op::OP_PUSHBYTES_0).push_slice(hash).into_script();
     let spent = TxOut { value: Sats::ZERO, script_pubkey: challenge };

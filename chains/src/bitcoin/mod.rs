@@ -60,18 +60,18 @@ impl ChainFamily for Bitcoin {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        let chain = Chain::of(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         Destination::parse(chain, text)?.address(chain)
     }
 
     fn payee(&self, network: Network, address: &Address) -> Option<Payee> {
-        let chain = Chain::of(network).ok()?;
+        let chain = Chain::for_network(network).ok()?;
         let destination = Destination::parse(chain, address.as_str()).ok()?;
         Some(Payee::Output(destination, chain.key_kind))
     }
 
     fn forms(&self, network: Network, payee: &Payee) -> Vec<Address> {
-        let (Payee::Output(destination, kind), Ok(chain)) = (payee, Chain::of(network)) else {
+        let (Payee::Output(destination, kind), Ok(chain)) = (payee, Chain::for_network(network)) else {
             return Vec::new();
         };
         let siblings = if *kind == chain.key_kind { destination.siblings() } else { Vec::new() };
@@ -81,7 +81,7 @@ impl ChainFamily for Bitcoin {
 
     /// P2TR by key path (BIP 86), or P2PKH on Bitcoin Cash.
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError> {
-        let chain = Chain::of(network).map_err(|_| KeyError)?;
+        let chain = Chain::for_network(network).map_err(|_| KeyError)?;
         let key = key.try_into().map_err(|_length| KeyError)?;
         SpendCondition::Key(key).destination(chain)?.address(chain).map_err(|_| KeyError)
     }
@@ -93,19 +93,19 @@ impl ChainFamily for Bitcoin {
         key: &[u8],
         path: AddressPath,
     ) -> Result<Address, KeyAddressError> {
-        let chain = Chain::of(network).map_err(|_| KeyError)?;
+        let chain = Chain::for_network(network).map_err(|_| KeyError)?;
         let destination = SpendCondition::at(chain, protocol, key, path)?.destination(chain)?;
         Ok(destination.address(chain).map_err(|_| KeyError)?)
     }
 
     fn coin_type(&self, network: Network) -> u32 {
         // Test networks have 1.
-        Chain::of(network).map_or(1, |chain| chain.coin_type)
+        Chain::for_network(network).map_or(1, |chain| chain.coin_type)
     }
 
     fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
         let network = asset.network();
-        let chain = Chain::of(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         let script = Destination::parse(chain, to.as_str())?.script();
         let least = dust_limit(chain, &script);
         Ok(Amount::new(least.unwrap_or(chain.max_money).into()))
@@ -174,7 +174,7 @@ fn parse_unsigned(
     Sender { network, key, .. }: Sender<'_>,
     unsigned: &Bytes,
 ) -> Result<AnyUnsignedTx, TransactionError> {
-    let chain = Chain::of(network)?;
+    let chain = Chain::for_network(network)?;
     match key.plan.protocol.scheme() {
         KeyScheme::Shares | KeyScheme::Whole => {
             UnsignedTx::parse(chain, unsigned.as_slice()).map(AnyUnsignedTx::OneKey).map_err(bad)

@@ -124,7 +124,7 @@ impl Chain {
     ];
 
     /// The constants of `network`, if it belongs to Bitcoin's family.
-    pub fn of(network: Network) -> Result<&'static Self, TransactionError> {
+    pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
         chain.ok_or_else(|| {
             TransactionError(format!("{network} does not belong to Bitcoin's family"))

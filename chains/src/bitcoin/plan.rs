@@ -48,7 +48,7 @@ fn input_weight(key: &ActiveKey) -> Option<WeightUnits> {
         Protocol::Dkls23Secp256k1 => Some(cash::KEY_INPUT),
         Protocol::Pkcs11Secp256k1 => Some(cash::SCRIPT_INPUT),
         Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
-            Some(multisig::CosignerSet::of_key(key).ok()?.descriptor.input_weight())
+            Some(multisig::CosignerSet::from_key(key).ok()?.descriptor.input_weight())
         }
         Protocol::FrostEd25519
         | Protocol::Pkcs11P256
@@ -81,7 +81,7 @@ impl Planner for Bitcoin {
         quote: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let quote: BitcoinTxParams = quote.read()?;
-        let chain = Chain::of(request.intent.network())?;
+        let chain = Chain::for_network(request.intent.network())?;
         let input_weight = input_weight(&payer.key).ok_or_else(|| {
             PlanError::impossible("a key of this kind can't have a wallet on this network")
         })?;
@@ -104,7 +104,7 @@ impl Planner for Bitcoin {
         quote: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let quote: BitcoinTxParams = quote.read()?;
-        let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.holding.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(quote.per_kvb.max(quote.floor_per_kvb));
         let bid = FeeBump { rate, cap: stuck.cap, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
@@ -116,7 +116,7 @@ impl Planner for Bitcoin {
     }
 
     fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
-        let chain = Chain::of(network).ok()?;
+        let chain = Chain::for_network(network).ok()?;
         // Each of the two forms refuses the other.
         let rate = match UnsignedTx::parse(chain, unsigned.as_slice()) {
             Ok(unsigned) => unsigned.rate(),
@@ -157,14 +157,14 @@ pub(super) fn select_utxos(
     quote: BitcoinTxParams,
 ) -> Result<CoinSelection, PlanError> {
     let intent = &request.intent;
-    let chain = Chain::of(intent.network())?;
+    let chain = Chain::for_network(intent.network())?;
     let payees = request.payouts().iter().map(|payout| &payout.destination);
     let payees = payees.chain((!request.is_batch()).then_some(&intent.destination));
     let destinations: Result<Vec<_>, _> =
         payees.map(|payee| Destination::parse(chain, payee.as_str())).collect();
     let destinations = destinations.map_err(PlanError::impossible)?;
     let min_rate = SatPerKvb(quote.floor_per_kvb).max(chain.relay_rate);
-    let utxos = Utxos::of(payer, request)?;
+    let utxos = Utxos::for_request(payer, request)?;
     let keep = utxos.needed_coins()?;
     let selection = |rate| SelectionRequest {
         chain,

@@ -81,7 +81,7 @@ impl UnsignedTx {
         if psbt.serialize() != bytes {
             return Err(DecodeError::NotCanonical);
         }
-        Self::of(chain, psbt)
+        Self::validated(chain, psbt)
     }
 
     /// The PSBT's bytes.
@@ -104,7 +104,7 @@ impl UnsignedTx {
         inputs.map(|input| outpoint::from_bitcoin(input.previous_output))
     }
 
-    pub(super) fn of(chain: &'static Chain, psbt: Psbt) -> Result<Self, DecodeError> {
+    pub(super) fn validated(chain: &'static Chain, psbt: Psbt) -> Result<Self, DecodeError> {
         check_form(&psbt.unsigned_tx)?;
         check_inputs(&psbt.unsigned_tx)?;
         let inputs = (0..).zip(&psbt.inputs);

@@ -122,7 +122,7 @@ pub fn replace(
     transaction.output = replaced.with_higher_fee(transaction.output, bid)?;
     let mut psbt = build::empty_psbt(transaction)?;
     psbt.inputs.clone_from(&earlier.psbt.inputs);
-    Ok(UnsignedTx::of(earlier.chain, psbt)?)
+    Ok(UnsignedTx::validated(earlier.chain, psbt)?)
 }
 
 /// The replaced transaction, for wallets with one key and for multisig wallets.

@@ -69,7 +69,7 @@ pub enum SelectionError {
 /// Adds UTXOs until they are enough, the largest first. Change below the dust limit goes to the fee. If that
 /// exceeds the cap, adds another UTXO, so that the change becomes large enough.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
-    let goal = Goal::of(request)?;
+    let goal = Goal::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
         request.keep.iter().map(|coin| (&coin.outpoint, coin)).collect();
     let mut candidates = candidates(request).into_iter();
@@ -124,7 +124,7 @@ struct Goal<'a> {
 }
 
 impl<'a> Goal<'a> {
-    fn of(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
+    fn from_request(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
         let least_rate = request.chain.relay_rate;
         if request.rate < least_rate {
             return Err(SelectionError::RateTooLow { rate: request.rate.0, least: least_rate.0 });

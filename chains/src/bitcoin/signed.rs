@@ -49,7 +49,7 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
 
 /// The outputs to the wallet's change address.
 pub(super) fn change(holding: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
-    let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice())?;
+    let signed = decode_signed(Chain::for_network(holding.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = holding.addresses.get(&address?)?.path;
         let outpoint = OutPoint { txid: signed.id.clone(), vout };

@@ -9,7 +9,7 @@ use bitcoin::{
 
 impl Destination {
     /// As [`Self::from_script`], for the bytes of an output's script.
-    pub fn of_output(script: &[u8]) -> Option<Self> {
+    pub fn from_output_script(script: &[u8]) -> Option<Self> {
         Self::from_script(Script::from_bytes(script))
     }
 

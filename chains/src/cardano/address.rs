@@ -39,7 +39,7 @@ pub(super) fn hash_of(key: &[u8]) -> [u8; HASH_BYTES] {
 /// Reads an address in lower or upper case. Returns its bytes.
 pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
-    let chain = Chain::of(network).map_err(|_| refuse())?;
+    let chain = Chain::for_network(network).map_err(|_| refuse())?;
     let lower = text.to_ascii_lowercase();
     let prefix = lower.split_once('1').map(|(prefix, _)| prefix);
     let prefix =
@@ -100,7 +100,7 @@ pub(super) fn of_key(network: Network, key: &[u8]) -> Result<Address, KeyError> 
     let key: &[u8; 32] = key.try_into().map_err(|_length| KeyError)?;
     // Checks that it is a point of the curve.
     let key = ed25519::child(key, None)?;
-    let chain = Chain::of(network).map_err(|_| KeyError)?;
+    let chain = Chain::for_network(network).map_err(|_| KeyError)?;
     let bytes = [&[KEY_ALONE | chain.id][..], &hash_of(&key)].concat();
     spell(chain, &bytes).map_err(|_| KeyError)
 }
@@ -116,7 +116,7 @@ pub(super) fn at(
     if path == AddressPath::OWN || protocol.scheme() == KeyScheme::Shares {
         return Ok(of_key(network, &spending_key)?);
     }
-    let chain = Chain::of(network).map_err(|_| KeyError)?;
+    let chain = Chain::for_network(network).map_err(|_| KeyError)?;
     let branch = path.branch.number().to_be_bytes();
     let index = path.index.to_be_bytes();
     let stake = hash_of(&[HASH_PREFIX, &branch, &index].concat());
@@ -163,7 +163,7 @@ const PREPROD: Chain = Chain {
 impl Chain {
     const ALL: [&'static Self; 2] = [&MAIN, &PREPROD];
 
-    pub fn of(network: Network) -> Result<&'static Self, TransactionError> {
+    pub fn for_network(network: Network) -> Result<&'static Self, TransactionError> {
         let chain = Self::ALL.into_iter().find(|chain| chain.network == network);
         chain.ok_or_else(|| {
             TransactionError(format!("{network} does not belong to Cardano's family"))

@@ -43,7 +43,7 @@ impl ChainFamily for Cardano {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        let chain = Chain::of(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         address::spell(chain, &address::parse(network, text)?)
     }
 
@@ -80,7 +80,7 @@ impl ChainFamily for Cardano {
     }
 
     fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
-        let chain = Chain::of(context.holding.network)?;
+        let chain = Chain::for_network(context.holding.network)?;
         let transaction = Transaction::parse(unsigned.as_slice())?;
         let reserved = reserved(context)?;
         let spent = transaction.inputs.iter().map(|input| {
@@ -90,7 +90,7 @@ impl ChainFamily for Cardano {
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
-        let Paid { payments, coins_with_tokens, total } = Paid::of(context, chain, &transaction)?;
+        let Paid { payments, coins_with_tokens, total } = Paid::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
         if add_up(spent_amounts)? != total {
@@ -166,7 +166,7 @@ fn reserved<'a>(
     let matching =
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
     let coins = matching.flat_map(|(_, coins)| coins.values());
-    Ok(coins.filter_map(|coin| Some((transaction::Input::of(&coin.outpoint)?, coin))).collect())
+    Ok(coins.filter_map(|coin| Some((transaction::Input::from_outpoint(&coin.outpoint)?, coin))).collect())
 }
 
 /// What each key signs. Refuses other keys than those of the spent outputs.
@@ -197,7 +197,7 @@ struct Paid {
 }
 
 impl Paid {
-    fn of(
+    fn from_transaction(
         context: &WalletContext<'_>,
         chain: &Chain,
         transaction: &Transaction,

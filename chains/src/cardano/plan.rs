@@ -63,7 +63,7 @@ impl Planner for Cardano {
         let quote: &CardanoTxParams = &quote.read()?;
         let intent = &request.intent;
         let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
-        let utxos = Utxos::of(payer, request)?;
+        let utxos = Utxos::for_request(payer, request)?;
         let cap = lovelace(intent.fee_cap);
         if request.is_automatic() {
             // An internal move also moves the tokens of its UTXOs.
@@ -81,7 +81,7 @@ impl Planner for Cardano {
         // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
         // because others leave more change.
         others.sort_by_key(|coin| {
-            let token = if intent.asset.is_native() { Amount::ZERO } else { coin.of(intent.asset) };
+            let token = if intent.asset.is_native() { Amount::ZERO } else { coin.amount_in(intent.asset) };
             (token, coin.tokens.is_empty(), coin.amount, coin.outpoint.clone())
         });
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
@@ -187,7 +187,7 @@ impl<'a> Builder<'a> {
         tier: Tier,
         quote: &'a CardanoTxParams,
     ) -> Result<Self, PlanError> {
-        Chain::of(network)?;
+        Chain::for_network(network)?;
         let protocol = key.plan.protocol;
         let key = key.public_key.as_slice();
         let change = address::at(network, protocol, key, CHANGE).map_err(PlanError::impossible)?;
@@ -279,7 +279,7 @@ impl<'a> Builder<'a> {
 
     /// A transaction without a fee and without change.
     fn draft(&self, coins: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
-        let inputs = coins.iter().map(|coin| Input::of(&coin.outpoint)).collect::<Option<Vec<_>>>();
+        let inputs = coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint)).collect::<Option<Vec<_>>>();
         let mut inputs =
             inputs.ok_or_else(|| bad("the id of a UTXO's transaction has 32 bytes"))?;
         inputs.sort_unstable();

@@ -35,7 +35,7 @@ fn slot(chain: &Chain) -> u64 {
 }
 
 pub(crate) fn quote(network: Network) -> CardanoTxParams {
-    let slot = slot(Chain::of(network).unwrap());
+    let slot = slot(Chain::for_network(network).unwrap());
     CardanoTxParams { per_byte: PER_BYTE, per_transaction: PER_TRANSACTION, per_output_byte: 4_310, slot }
 }
 
@@ -70,14 +70,14 @@ fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent
     let change = address::at(network, protocol, key, CHANGE).unwrap();
     tokens.retain(|_, amount| *amount > 0);
     outputs.push(Output { to: bytes(change.as_str()), coins: left - FEE, tokens });
-    let inputs: BTreeSet<_> = coins.iter().map(|coin| Input::of(&coin.outpoint).unwrap()).collect();
+    let inputs: BTreeSet<_> = coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint).unwrap()).collect();
     let keys = coins.iter().map(|coin| address::spending_key(protocol, key, coin.path).unwrap().0);
     let keys: BTreeSet<_> = keys.collect();
     Transaction {
         inputs: inputs.into_iter().collect(),
         outputs,
         fee: FEE,
-        ttl: Some(slot(Chain::of(network).unwrap()) + 3_600),
+        ttl: Some(slot(Chain::for_network(network).unwrap()) + 3_600),
         keys: keys.into_iter().collect(),
     }
 }
@@ -145,7 +145,7 @@ fn transactions_match_those_of_cardanos_library() {
             Output { to: hex::decode(to).unwrap(), coins, tokens }
         };
         let transaction = Transaction {
-            inputs: spent.iter().map(|outpoint| Input::of(outpoint).unwrap()).collect(),
+            inputs: spent.iter().map(|outpoint| Input::from_outpoint(outpoint).unwrap()).collect(),
             outputs: outputs.into_iter().map(output).collect(),
             fee,
             ttl: Some(ttl),

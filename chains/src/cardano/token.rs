@@ -29,7 +29,7 @@ impl Unit {
         (name.len() <= MAX_NAME_BYTES).then(|| Self::new(*policy, name))
     }
 
-    fn of(token: &Token) -> Option<Self> {
+    fn from_token(token: &Token) -> Option<Self> {
         let is_native = token.id.standard() == STANDARD;
         Self::parse(token.id.contract().as_str()).filter(|_| is_native)
     }
@@ -47,7 +47,7 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
 
 /// The token that the institution's policy has for an asset.
 pub(super) fn unit_of(tokens: &Tokens, asset: Asset) -> Result<Unit, TransactionError> {
-    let unit = tokens.get(asset).and_then(Unit::of);
+    let unit = tokens.get(asset).and_then(Unit::from_token);
     unit.ok_or_else(|| TransactionError(format!("the policy has no token {asset} of Cardano")))
 }
 
@@ -57,7 +57,7 @@ pub(super) fn asset_of(
     network: Network,
     unit: &Unit,
 ) -> Result<Asset, TransactionError> {
-    let entry = tokens.on(network).find(|(_, token)| Unit::of(token).as_ref() == Some(unit));
+    let entry = tokens.on(network).find(|(_, token)| Unit::from_token(token).as_ref() == Some(unit));
     entry.map(|(asset, _)| asset).ok_or_else(|| bad("the policy admits no such token"))
 }
 

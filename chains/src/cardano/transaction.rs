@@ -169,7 +169,7 @@ impl Transaction {
 
 impl Input {
     /// `None` if the log has no transaction id of 32 bytes there.
-    pub(super) fn of(outpoint: &OutPoint) -> Option<Self> {
+    pub(super) fn from_outpoint(outpoint: &OutPoint) -> Option<Self> {
         let transaction = hex::decode(outpoint.txid.as_str()).ok()?.try_into().ok()?;
         Some(Self { transaction, index: outpoint.vout })
     }

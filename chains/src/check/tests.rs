@@ -244,7 +244,7 @@ impl ApprovedWithdrawal {
     }
 
     fn key_at(&self, path: AddressPath) -> Option<SpendCondition> {
-        let chain = bitcoin::Chain::of(self.holding.network).unwrap();
+        let chain = bitcoin::Chain::for_network(self.holding.network).unwrap();
         SpendCondition::at(chain, self.key.plan.protocol, self.key.public_key.as_slice(), path).ok()
     }
 
@@ -259,7 +259,7 @@ impl ApprovedWithdrawal {
             FundsModel::Pooled => return lightning::tests::unsigned(&context, intent),
             FundsModel::Outputs | FundsModel::Nonces => {}
         }
-        if let Ok(chain) = bitcoin::Chain::of(self.holding.network) {
+        if let Ok(chain) = bitcoin::Chain::for_network(self.holding.network) {
             return self.spend(chain, intent, coins).to_bytes();
         }
         if self.holding.network.funds() == FundsModel::Outputs {
@@ -268,7 +268,7 @@ impl ApprovedWithdrawal {
         if self.holding.network.namespace() == "starknet" {
             return starknet::tests::unsigned(&context, Some(intent), nonce);
         }
-        let chain = ethereum::Chain::of(self.holding.network).unwrap();
+        let chain = ethereum::Chain::for_network(self.holding.network).unwrap();
         let gas = Gas { limit: MIN_GAS, max_fee: 40, max_priority_fee: 2 };
         let own = key_address(&self.key, self.holding.network, AddressPath::OWN).unwrap();
         let unsigned = match self.tokens.get(intent.asset) {
@@ -411,7 +411,7 @@ fn a_payment_that_includes_the_fee_delivers_the_rest() {
 #[test]
 fn a_payment_may_use_as_much_gas_as_its_cap_covers() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
-    let chain = ethereum::Chain::of(Network::ETHEREUM_DEV).unwrap();
+    let chain = ethereum::Chain::for_network(Network::ETHEREUM_DEV).unwrap();
     let uncapped = Intent { fee_cap: Amount::new(u128::MAX), ..withdrawal.intent.clone() };
     let pay = |limit| {
         let gas = Gas { limit, max_fee: 40, max_priority_fee: 2 };
@@ -835,7 +835,7 @@ fn a_cancellation_must_return_everything() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         withdrawal.judge(payment.clone()).unwrap();
-        let unsigned = if let Ok(chain) = bitcoin::Chain::of(network) {
+        let unsigned = if let Ok(chain) = bitcoin::Chain::for_network(network) {
             let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
             let key = |path| withdrawal.key_at(path);
             cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
@@ -848,7 +848,7 @@ fn a_cancellation_must_return_everything() {
         } else {
             let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
             let gas = Gas { limit: MIN_GAS, max_fee: 45, max_priority_fee: 3 };
-            let chain = ethereum::Chain::of(network).unwrap();
+            let chain = ethereum::Chain::for_network(network).unwrap();
             ethereum::cancel(chain, own, NONCE, gas).unwrap().to_bytes()
         };
         let cancellation = withdrawal.attempt(unsigned);
@@ -897,7 +897,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
     let gas = Gas { limit: MIN_GAS, max_fee: 200, max_priority_fee: 3 };
     let unsigned =
-        ethereum::cancel(ethereum::Chain::of(network).unwrap(), own, NONCE, gas).unwrap();
+        ethereum::cancel(ethereum::Chain::for_network(network).unwrap(), own, NONCE, gas).unwrap();
     let attempt = withdrawal.attempt(unsigned.to_bytes());
     withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
     refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
@@ -916,7 +916,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
 #[test]
 fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
-    let chain = bitcoin::Chain::of(network).unwrap();
+    let chain = bitcoin::Chain::for_network(network).unwrap();
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let first = withdrawal.spend(chain, &withdrawal.intent, &coins());
     withdrawal.judge(first.to_bytes()).unwrap();

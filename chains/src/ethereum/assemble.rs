@@ -86,7 +86,7 @@ pub(crate) fn with_parity(
 /// Reads a signed payment of our form, and recovers its sender.
 pub fn decode_signed(chain: Chain, raw: &[u8]) -> Result<SignedView, DecodeError> {
     let (payment, signature) = Eip1559Fields::decode_signed(raw)?;
-    let unsigned = UnsignedTx::of(chain, payment)?;
+    let unsigned = UnsignedTx::validated(chain, payment)?;
     let sender = sender(&unsigned.signing_hash(), &signature)
         .ok_or_else(|| malformed("no account could have made its signature"))?;
     Ok(SignedView { id: hex::encode(keccak256(raw)).into(), sender, unsigned })

@@ -19,9 +19,9 @@ struct TypedText<'a> {
 
 impl MessageScheme for Ethereum {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
-        let typed = TypedText::of(sender.network, text)?;
+        let typed = TypedText::new(sender.network, text)?;
         let address = address::address_of(&sender.point()?).map_err(bad)?;
-        let sign = SigningPayload::of_hash(sender.child(), typed.hash());
+        let sign = SigningPayload::from_hash(sender.child(), typed.hash());
         Ok(Message { address, exported_text: typed.json().to_string(), sign })
     }
 
@@ -30,7 +30,7 @@ impl MessageScheme for Ethereum {
     }
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
-        let Ok(typed) = TypedText::of(network, text) else { return false };
+        let Ok(typed) = TypedText::new(network, text) else { return false };
         let Some(signed) = SignatureWithParity::parse(signature) else { return false };
         // Clients' wallets sign the text itself (`personal_sign`), so both forms are valid.
         let prefixed = format!("\x19Ethereum Signed Message:\n{}{text}", text.len());
@@ -46,7 +46,7 @@ impl MessageScheme for Ethereum {
 impl<'a> TypedText<'a> {
     /// The last lines of the text that have the form `Name: value` become fields, and everything
     /// before them the first field.
-    fn of(network: Network, text: &'a str) -> Result<Self, TransactionError> {
+    fn new(network: Network, text: &'a str) -> Result<Self, TransactionError> {
         let mut rest = text;
         let mut fields = Vec::new();
         while let Some((before, line)) = rest.rsplit_once('\n')
@@ -59,7 +59,7 @@ impl<'a> TypedText<'a> {
         }
         fields.push(("Text", rest));
         fields.reverse();
-        Ok(Self { chain: Chain::of(network)?, fields })
+        Ok(Self { chain: Chain::for_network(network)?, fields })
     }
 
     /// The hash that the key signs.
@@ -108,15 +108,15 @@ mod tests {
 
     #[test]
     fn what_a_key_signs_for_a_text_is_no_transaction() {
-        let encoded = TypedText::of(Network::ETHEREUM, "text\nEpoch: 7").unwrap().encode();
-        let chain = Chain::of(Network::ETHEREUM).unwrap();
+        let encoded = TypedText::new(Network::ETHEREUM, "text\nEpoch: 7").unwrap().encode();
+        let chain = Chain::for_network(Network::ETHEREUM).unwrap();
         assert!(UnsignedTx::parse(chain, &encoded).is_err());
         assert!(TxEnvelope::decode_2718(&mut encoded.as_slice()).is_err());
     }
 
     #[test]
     fn texts_that_differ_have_different_fields() {
-        let fields = |text| TypedText::of(Network::ETHEREUM, text).unwrap().fields;
+        let fields = |text| TypedText::new(Network::ETHEREUM, text).unwrap().fields;
         assert_eq!(
             fields("one\nLog: 1\nEpoch: 2: 3"),
             [("Text", "one"), ("Log", "1"), ("Epoch", "2: 3")]

@@ -95,7 +95,7 @@ impl ChainFamily for Ethereum {
             payments: payment.into_iter().collect(),
             cost,
             takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
-            sign: vec![SigningPayload::of_hash(context.sender().child(), unsigned.signing_hash())],
+            sign: vec![SigningPayload::from_hash(context.sender().child(), unsigned.signing_hash())],
             ..DecodedTx::default()
         })
     }
@@ -166,7 +166,7 @@ fn payment_of(
 
 fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, TransactionError> {
     sender.check_account()?;
-    UnsignedTx::parse(Chain::of(sender.network)?, unsigned.as_slice()).map_err(bad)
+    UnsignedTx::parse(Chain::for_network(sender.network)?, unsigned.as_slice()).map_err(bad)
 }
 
 /// Refuses to move an item that another address has. Its contract would do that if its owner had allowed it.

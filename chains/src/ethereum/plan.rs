@@ -60,7 +60,7 @@ impl Planner for Ethereum {
         quote: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let quote: EthereumTxParams = quote.read()?;
-        let chain = Chain::of(request.intent.network())?;
+        let chain = Chain::for_network(request.intent.network())?;
         payer.check_balances(request, false)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let limit = gas_limit(estimate.gas()?.max(quote.gas));
@@ -92,7 +92,7 @@ impl Planner for Ethereum {
         quote: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let quote: EthereumTxParams = quote.read()?;
-        let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.holding.network).map_err(PlanError::not_yet)?;
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
@@ -145,7 +145,7 @@ impl Planner for Ethereum {
 
     fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
         let quote: EthereumTxParams = quote.read().ok()?;
-        let offered = UnsignedTx::parse(Chain::of(network).ok()?, unsigned.as_slice()).ok()?.gas();
+        let offered = UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
         Some(offered.max_fee < quote.next_base_fee.checked_add(quote.priority_fee)?)
     }
 
@@ -206,7 +206,7 @@ impl UnpricedPayment<'_> {
             let WrittenCall { contract, wei, data } = write_call(intent, &from()?, tokens)?;
             let empty = Eip1559Fields::empty(chain, contract, nonce, gas);
             let fields = Eip1559Fields { value: wei, input: data, ..empty };
-            return UnsignedTx::of(chain, fields).map_err(PlanError::impossible);
+            return UnsignedTx::validated(chain, fields).map_err(PlanError::impossible);
         }
         if let Some(token) = tokens.get(intent.asset) {
             let payment = TokenPayment { from: &from()?, intent, token };

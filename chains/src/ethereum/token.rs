@@ -42,7 +42,7 @@ pub struct Transfer {
 impl MovedToken {
     /// `None` if wallets can't hold such tokens, or if the standard has items and none is named, or the other way
     /// round.
-    pub fn of(id: &TokenId, item: Option<NftId>) -> Option<Self> {
+    pub fn from_id(id: &TokenId, item: Option<NftId>) -> Option<Self> {
         match (id.standard(), item) {
             ("erc20" | "bep20", None) => Some(Self::Erc20),
             ("erc721", Some(item)) => Some(Self::Erc721(item)),
@@ -67,7 +67,7 @@ pub fn transfer(
 ) -> Result<(Address, Vec<u8>), AddressError> {
     let network = payment.asset.network();
     let id = parse_token(network, &token.id)?;
-    let moved = MovedToken::of(&id, payment.asset.item());
+    let moved = MovedToken::from_id(&id, payment.asset.item());
     let moved = moved.ok_or_else(|| wrong_standard(network, &token.id))?;
     let to = address::account(network, payment.to.as_str())?;
     let from = address::account(network, from.as_str())?;
@@ -126,7 +126,7 @@ pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amoun
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     // Any item will do, because only the standard is checked.
     let item = id.is_collection().then_some(NftId([0; 32]));
-    if MovedToken::of(id, item).is_none() {
+    if MovedToken::from_id(id, item).is_none() {
         return Err(wrong_standard(network, id));
     }
     let contract = address::parse_address(network, id.contract().as_str())?;
@@ -153,7 +153,7 @@ pub fn asset_of(
         let token_contract = token.id.contract().as_str();
         // Upper and lower case are only a checksum (EIP-55).
         token_contract.eq_ignore_ascii_case(contract.as_str())
-            && MovedToken::of(&token.id, item) == Some(moved)
+            && MovedToken::from_id(&token.id, item) == Some(moved)
     };
     let (asset, _) = tokens.on(network).find(|(_, token)| is_moved_token(token))?;
     Some(item.map_or(asset, |item| asset.with_item(item)))
@@ -181,7 +181,7 @@ pub fn build_transfer(
     let contract = address::account(chain.network, contract.as_str())?;
     unsigned::check_fee(chain, intent, gas)?;
     let empty = Eip1559Fields::empty(chain, contract, account_nonce, gas);
-    Ok(UnsignedTx::of(chain, Eip1559Fields { input: data, ..empty })?)
+    Ok(UnsignedTx::validated(chain, Eip1559Fields { input: data, ..empty })?)
 }
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ pub fn build(
     let fee = check_fee(chain, intent, gas)?;
     let to = address::account(chain.network, intent.destination.as_str())?;
     let value = intent.amount_after_fee(fee)?.units();
-    Ok(UnsignedTx::of(
+    Ok(UnsignedTx::validated(
         chain,
         Eip1559Fields { value, ..Eip1559Fields::empty(chain, to, account_nonce, gas) },
     )?)
@@ -131,11 +131,11 @@ impl UnsignedTx {
         if bytes.len() > MAX_BYTES {
             return Err(malformed("too long for a payment or a call"));
         }
-        Self::of(chain, Eip1559Fields::decode(bytes)?)
+        Self::validated(chain, Eip1559Fields::decode(bytes)?)
     }
 
     /// Checks everything that this type promises, and the type of the fields doesn't.
-    pub(super) fn of(chain: Chain, payment: Eip1559Fields) -> Result<Self, DecodeError> {
+    pub(super) fn validated(chain: Chain, payment: Eip1559Fields) -> Result<Self, DecodeError> {
         if payment.chain_id != chain.id {
             return Err(DecodeError::ChainId { actual: payment.chain_id, expected: chain.id });
         }
@@ -254,7 +254,7 @@ pub fn cancel(
     gas: Gas,
 ) -> Result<UnsignedTx, BuildError> {
     let to = address::account(chain.network, wallet.as_str())?;
-    Ok(UnsignedTx::of(chain, Eip1559Fields::empty(chain, to, account_nonce, gas))?)
+    Ok(UnsignedTx::validated(chain, Eip1559Fields::empty(chain, to, account_nonce, gas))?)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -266,7 +266,7 @@ pub struct Chain {
 
 impl Chain {
     /// Fails if `network` is not an EVM network.
-    pub fn of(network: Network) -> Result<Self, TransactionError> {
+    pub fn for_network(network: Network) -> Result<Self, TransactionError> {
         let id = network.caip2().strip_prefix("eip155:").and_then(|id| id.parse().ok());
         id.map(|id| Self { network, id })
             .ok_or_else(|| TransactionError(format!("{network} is not an EVM network")))

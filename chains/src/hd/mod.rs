@@ -20,7 +20,7 @@ pub fn coin_type(network: Network) -> u32 {
 
 /// The form of a network's extended keys. Litecoin's wallets use Bitcoin's.
 pub(crate) fn extended_key_kind(network: Network) -> NetworkKind {
-    Chain::of(network).map_or(NetworkKind::Main, |chain| chain.key_kind)
+    Chain::for_network(network).map_or(NetworkKind::Main, |chain| chain.key_kind)
 }
 
 /// The relation between a key and its wallet's addresses.
@@ -80,7 +80,7 @@ pub fn describe_path(
     path: AddressPath,
 ) -> String {
     // In Bitcoin's family even the first address has a path.
-    let is_keys_own = path == AddressPath::OWN && Chain::of(network).is_err();
+    let is_keys_own = path == AddressPath::OWN && Chain::for_network(network).is_err();
     match derivation(protocol) {
         Derivation::Cosigners => format!("{path} below every cosigner of key {key}"),
         Derivation::WithChildren | Derivation::Alone if is_keys_own => format!("m of key {key}"),

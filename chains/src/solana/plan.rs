@@ -56,7 +56,7 @@ impl Planner for Solana {
         let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
         payer.check_balances(request, own_pays_fee)?;
         estimate.gas()?;
-        let keys = Keys::of(&payer.key, from)?;
+        let keys = Keys::derive(&payer.key, from)?;
         let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, quote)?;
         let market_price = quote.unit_price;
         let offer = Offer { price: market_price, market_price, cap: intent.fee_cap };
@@ -74,7 +74,7 @@ impl Planner for Solana {
     ) -> Result<PlannedTx, PlanError> {
         let quote: &SolanaTxParams = &quote.read()?;
         let intent = &stuck.attempts.request.intent;
-        let keys = Keys::of(context.key, context.from)?;
+        let keys = Keys::derive(context.key, context.from)?;
         let earlier =
             stuck.earlier(|bytes| Transaction::parse(bytes, keys.own, intent.transfer))?;
         // Too low a price may be the reason why the last one came to nothing.
@@ -110,7 +110,7 @@ struct Keys {
 }
 
 impl Keys {
-    fn of(key: &ActiveKey, from: AddressPath) -> Result<Self, PlanError> {
+    fn derive(key: &ActiveKey, from: AddressPath) -> Result<Self, PlanError> {
         let key_at = |path| key_at(key.plan.protocol, key.public_key.as_slice(), path).map_err(bad);
         Ok(Self { own: key_at(AddressPath::OWN)?, from: key_at(from)? })
     }
@@ -193,7 +193,7 @@ fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Res
     let intent = &request.intent;
     let native = request.intent.network().native_asset();
     let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OWN };
-    let balance = payer.funds.balance()?.at(fee_path).of(native).amount;
+    let balance = payer.funds.balance()?.at(fee_path).balance_in(native).amount;
     let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
     // `check_balances` has refused what the balance doesn't cover, so 0 means that nothing is left.
     let remainder = spent.get(&native).and_then(|spent| balance.checked_sub(*spent));

@@ -94,7 +94,7 @@ pub fn verify_proof(
         let is_valid = is_valid.ok_or(SpendProofError::Key { protocol })?;
         return if is_valid { Ok(()) } else { Err(SpendProofError::Signature { place: 1 }) };
     }
-    let places = CosignerSet::of_key(active).map_err(|_| SpendProofError::Key { protocol })?;
+    let places = CosignerSet::from_key(active).map_err(|_| SpendProofError::Key { protocol })?;
     let wanted = places.descriptor.keys().len();
     if wanted != actual {
         return Err(SpendProofError::Count { wanted, actual });

@@ -26,8 +26,8 @@ pub(super) struct Account {
 }
 
 impl Account {
-    pub(super) fn of(network: Network, key: &[u8]) -> Result<Self, KeyError> {
-        let chain = Chain::of(network).map_err(|_| KeyError)?;
+    pub(super) fn from_public_key(network: Network, key: &[u8]) -> Result<Self, KeyError> {
+        let chain = Chain::for_network(network).map_err(|_| KeyError)?;
         let key: [u8; 33] = key.try_into().map_err(|_length| KeyError)?;
         let point = PublicKey::from_sec1_bytes(&key).map_err(|_| KeyError)?.to_encoded_point(false);
         let (coordinates, _) = point.as_bytes().get(1..).ok_or(KeyError)?.as_chunks::<32>();
@@ -96,7 +96,7 @@ pub(super) struct Chain {
 
 impl Chain {
     /// Fails if `network` is not a Starknet network.
-    pub(super) fn of(network: Network) -> Result<Self, TransactionError> {
+    pub(super) fn for_network(network: Network) -> Result<Self, TransactionError> {
         if network.namespace() != "starknet" {
             return Err(TransactionError(format!("{network} is not a Starknet network")));
         }

@@ -22,7 +22,7 @@ impl MessageScheme for Starknet {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let account = account(sender)?;
         let hash = hash(&account.chain, &account.address, text);
-        let sign = SigningPayload::of_hash(sender.child(), hash);
+        let sign = SigningPayload::from_hash(sender.child(), hash);
         let address = spell(&account.address).map_err(bad)?;
         Ok(Message { address, exported_text: typed_data(sender.network, text).to_string(), sign })
     }
@@ -32,11 +32,11 @@ impl MessageScheme for Starknet {
     }
 
     fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
-        let Ok(chain) = Chain::of(network) else { return false };
+        let Ok(chain) = Chain::for_network(network) else { return false };
         let Ok(parsed) = parse(network, address.as_str()) else { return false };
         let signature = SignatureWithParity::parse(signature);
         let key = signature.and_then(|signed| signer_of(&hash(&chain, &parsed, text), &signed));
-        key.is_some_and(|key| Account::of(network, &key).is_ok_and(|own| own.address == parsed))
+        key.is_some_and(|key| Account::from_public_key(network, &key).is_ok_and(|own| own.address == parsed))
     }
 
     fn message_standard(&self) -> &'static str {

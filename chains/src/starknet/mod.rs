@@ -54,7 +54,7 @@ impl ChainFamily for Starknet {
     }
 
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError> {
-        spell(&Account::of(network, key)?.address).map_err(|_| KeyError)
+        spell(&Account::from_public_key(network, key)?.address).map_err(|_| KeyError)
     }
 
     fn coin_type(&self, _: Network) -> u32 {
@@ -77,7 +77,7 @@ impl ChainFamily for Starknet {
             }
             payments.push(Payment { asset, to: spell(&to).map_err(bad)?, amount });
         }
-        let sign = |hash| SigningPayload::of_hash(context.sender().child(), hash);
+        let sign = |hash| SigningPayload::from_hash(context.sender().child(), hash);
         Ok(DecodedTx {
             payments,
             cost,
@@ -115,5 +115,5 @@ impl ChainFamily for Starknet {
 }
 
 fn account(sender: Sender<'_>) -> Result<Account, TransactionError> {
-    Account::of(sender.network, &sender.point()?).map_err(bad)
+    Account::from_public_key(sender.network, &sender.point()?).map_err(bad)
 }

@@ -42,7 +42,7 @@ pub struct AccountDeployment {
 /// Reads a signed transaction of ours.
 pub fn submission(network: Network, raw: &[u8]) -> Option<Submission> {
     let (key, signatures, unsigned) = split(raw)?;
-    let account = Account::of(network, key).ok()?;
+    let account = Account::from_public_key(network, key).ok()?;
     let transaction = Transaction::parse(&account, unsigned).ok()?;
     let first = match signatures {
         [_] => None,

@@ -34,7 +34,7 @@ pub struct SigningPayload {
 
 impl SigningPayload {
     /// The hash that the child key at `path` signs.
-    pub fn of_hash(path: Option<AddressPath>, hash: [u8; 32]) -> Self {
+    pub fn from_hash(path: Option<AddressPath>, hash: [u8; 32]) -> Self {
         Self { path: path.map(KeyPath::from), message: hash.to_vec() }
     }
 

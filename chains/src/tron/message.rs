@@ -12,7 +12,7 @@ use strongroom_domain::{Address, Network};
 impl MessageScheme for Tron {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let account = account_of(&sender.point()?).map_err(bad)?;
-        let sign = SigningPayload::of_hash(sender.child(), hash(text));
+        let sign = SigningPayload::from_hash(sender.child(), hash(text));
         let address = address::spell(&account).map_err(bad)?;
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }

@@ -92,7 +92,7 @@ impl ChainFamily for Tron {
             // No two attempts share an output or a number, so each is counted by its own id.
             takes: [(SingleUse::Transaction(txid.clone()), trx_spent)].into(),
             expires: Some(Timestamp::from_micros(parsed.expires_ms.saturating_mul(1_000))),
-            sign: vec![SigningPayload::of_hash(context.sender().child(), id)],
+            sign: vec![SigningPayload::from_hash(context.sender().child(), id)],
             id: Some(txid),
             ..DecodedTx::default()
         })

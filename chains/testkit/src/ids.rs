@@ -46,7 +46,7 @@ impl TestWallet {
 
     /// Deposit `n` to this wallet.
     pub fn deposit(self, n: u8) -> DepositId {
-        DepositId::of(self.network, &self.deposit_place(n))
+        DepositId::derive(self.network, &self.deposit_place(n))
     }
 
     pub(crate) fn deposit_place(self, n: u8) -> String {

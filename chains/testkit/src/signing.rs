@@ -123,7 +123,7 @@ pub fn unsigned_tx(intent: &Intent, account_nonce: u64) -> UnsignedTx {
     let max_fee = 2_000_000_000;
     let max_priority_fee = 1_000_000_000;
     let gas = Gas { limit, max_fee, max_priority_fee };
-    let chain = Chain::of(Network::ETHEREUM_DEV).unwrap();
+    let chain = Chain::for_network(Network::ETHEREUM_DEV).unwrap();
     ethereum::build(chain, intent, account_nonce, gas).unwrap()
 }
 

@@ -175,7 +175,7 @@ impl Steps for TestLedger {
         let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
         self.pass_proposal(Subject::Book(Booking {
             reference: label(external_id),
-            ordered: Date::of(self.now),
+            ordered: Date::from_timestamp(self.now),
             from: from.iter().map(part).collect(),
             to: to.iter().map(part).collect(),
         }))

@@ -164,7 +164,7 @@ impl ComplianceText {
         }
     }
 
-    fn of(rules: ComplianceRules) -> Self {
+    fn from_rules(rules: ComplianceRules) -> Self {
         let ListRules { need, max_age_s, names_at } = rules.lists;
         Self {
             lists: ListsText { need, max_age: TimeSpan(max_age_s), names_at },
@@ -304,7 +304,7 @@ pub fn write(policy: &Policy) -> Result<String> {
             max_age: TimeSpan(visits.max_age_s),
             transfers_stay_open: TimeSpan(visits.transfer_lifetime_s),
         }),
-        compliance: policy.compliance.clone().map(ComplianceText::of),
+        compliance: policy.compliance.clone().map(ComplianceText::from_rules),
         destinations: policy.destinations.iter().map(destination).collect(),
         rules: policy.rules.iter().map(|rule| RuleText::write(rule, policy)).collect(),
     };

@@ -37,7 +37,7 @@ pub(crate) fn imitations(policy: &Policy) -> Result<Vec<LintFinding>> {
             } else {
                 continue;
             };
-            findings.extend(LintFinding::of_token(asset, reason));
+            findings.extend(LintFinding::for_token(asset, reason));
         }
     }
     Ok(findings)

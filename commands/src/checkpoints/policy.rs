@@ -23,7 +23,7 @@ impl Policy {
     /// The current charter's policy: more than half of the enrolled signers and outside witnesses
     /// must have cosigned, including a signer. So any two checkpoints have a witness in common, and an honest one cosigns only
     /// one history of the log. Each key has its own number in addition.
-    pub fn of(charter: &CharterInForce) -> Result<Self, String> {
+    pub fn new(charter: &CharterInForce) -> Result<Self, String> {
         let log = charter.log_verifier().map_err(|refusal| refusal.reason)?;
         let witnesses = charter.witness_policy().map_err(|refusal| refusal.reason)?;
         Ok(Self {
@@ -37,7 +37,7 @@ impl Policy {
     }
 
     pub(super) fn current(bus: &Bus) -> Result<Self, String> {
-        bus.read(|state| Self::of(state.charter.in_force().map_err(|refusal| refusal.reason)?))
+        bus.read(|state| Self::new(state.charter.in_force().map_err(|refusal| refusal.reason)?))
     }
 
     pub fn origin(&self) -> &str {

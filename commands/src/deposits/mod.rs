@@ -138,9 +138,9 @@ struct Reader<'a> {
 
 /// Whether a payment at this place needs no entry: the log has it in a block, may have forgotten it, or moved it itself.
 fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> bool {
-    let id = DepositId::of(network, place);
+    let id = DepositId::derive(network, place);
     state.has_deposit_in_block(id)
-        || state.moved.contains(&DepositId::of(network, DepositSeen::transaction(place)))
+        || state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
         || state.may_have_forgotten(id, network, height)
 }
 
@@ -276,7 +276,7 @@ impl Reader<'_> {
 
     fn recent_deposits(&self, trail: &BlockHistory) -> RecentDeposits {
         let last = trail.last().map_or(0, |last| last.height);
-        self.bus().read(|state| RecentDeposits::of(state, self.network, last))
+        self.bus().read(|state| RecentDeposits::from_state(state, self.network, last))
     }
 
     /// Moves the cursor back if an operator has requested a rescan. It never moves forward, which would skip deposits.
@@ -565,9 +565,9 @@ impl Reader<'_> {
         let Some(seen) = self.bus().read(|state| index.deposit(state, arrival, at)) else {
             return Ok(None);
         };
-        let id = DepositId::of(self.network, place);
+        let id = DepositId::derive(self.network, place);
         // Our own internal move is nobody's deposit, and no reorganisation undoes a settled one.
-        let own = DepositId::of(self.network, DepositSeen::transaction(place));
+        let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
             state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Settled))
         };

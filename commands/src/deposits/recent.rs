@@ -13,7 +13,7 @@ pub(super) struct RecentDeposits(BTreeMap<u64, BTreeSet<DepositId>>);
 impl RecentDeposits {
     /// All deposits that weren't settled when the tip had the height `last`. Reads every deposit of the
     /// state, but only once after a start.
-    pub(super) fn of(state: &State, network: Network, last: u64) -> Self {
+    pub(super) fn from_state(state: &State, network: Network, last: u64) -> Self {
         let mut recent = Self::default();
         let depth = settled_after(state, network);
         for (id, deposit) in &state.deposits {

@@ -157,13 +157,13 @@ impl Choosing<'_> {
         own: &ChainAccount,
     ) -> Choice {
         let native = self.holding.network.native_asset();
-        let own_free = own.of(native).free();
+        let own_free = own.balance_in(native).free();
         let mut assets = account.assets.iter().map(|(asset, balance)| (*asset, *balance));
         let token = assets.find(|(asset, balance)| {
             self.tokens.get(*asset).is_some_and(|token| token.is_swept(balance.free()))
                 && !self.rejected.contains(*asset, address)
         });
-        let address_free = account.of(native).free();
+        let address_free = account.balance_in(native).free();
         let Some((asset, balance)) = token else {
             return self.choose_native(address, &[(None, address_free)]);
         };

@@ -54,7 +54,7 @@ fn wallets(second: Tier) -> State {
 }
 
 fn receive(state: &mut State, wallet: WalletId, path: AddressPath, amount: u128) {
-    let deposit = DepositId::of(NETWORK, "a deposit");
+    let deposit = DepositId::derive(NETWORK, "a deposit");
     let received = FundsReceived { deposit, path, asset: COINS, amount: Amount::new(amount) };
     put(state, Stream::Wallet(wallet), WalletEvent::from(received));
 }
@@ -171,13 +171,13 @@ fn usdc() -> (Asset, Tokens) {
 fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     let mut state = rotated(5_000);
     let (token, tokens) = usdc();
-    let deposit = DepositId::of(NETWORK, "a token");
+    let deposit = DepositId::derive(NETWORK, "a token");
     let amount = Amount::new(70);
     let received = FundsReceived { deposit, path: AddressPath::OWN, asset: token, amount };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
     let choose = |fee: u128, cap: u128| {
         let cap = Amount::new(cap);
-        let limits = MoveLimits::of(&state, OLD, Timestamp::default()).unwrap();
+        let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
         let limits = MoveLimits { cap, total: cap, ..limits };
         chosen(&state, &tokens, &limits, fee)
     };
@@ -222,9 +222,9 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
     let client = AddressPath::deposit(1);
-    let limits = MoveLimits::of(&state, OLD, Timestamp::default()).unwrap();
+    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let limits = MoveLimits { rotation: None, to: OLD, ..limits };
-    let deposit = DepositId::of(NETWORK, "a token");
+    let deposit = DepositId::derive(NETWORK, "a token");
     let receive = |state: &mut State, asset, amount| {
         let amount = Amount::new(amount);
         let received = FundsReceived { deposit, path: client, asset, amount };
@@ -260,9 +260,9 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
 fn a_step_considers_a_limited_number_of_addresses() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
-    let limits = MoveLimits::of(&state, OLD, Timestamp::default()).unwrap();
+    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     for n in 1..=1_500_u32 {
-        let (deposit, path) = (DepositId::of(NETWORK, &n.to_string()), AddressPath::deposit(n));
+        let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
         let received = FundsReceived { deposit, path, asset: token, amount: Amount::new(70) };
         put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
     }
@@ -281,10 +281,10 @@ fn a_step_considers_a_limited_number_of_addresses() {
 fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
-    let limits = MoveLimits::of(&state, OLD, Timestamp::default()).unwrap();
+    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let limits = MoveLimits { rotation: None, to: OLD, ..limits };
     for n in 1..=20_u32 {
-        let (deposit, path) = (DepositId::of(NETWORK, &n.to_string()), AddressPath::deposit(n));
+        let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
         for (asset, amount) in [(token, 100 - u128::from(n)), (COINS, 400)] {
             let received = FundsReceived { deposit, path, asset, amount: Amount::new(amount) };
             put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
@@ -318,7 +318,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
 #[test]
 fn an_alarm_says_that_the_gas_account_is_low_before_it_is_empty() {
     let state = rotated(100);
-    let limits = MoveLimits::of(&state, OLD, Timestamp::default()).unwrap();
+    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let says = |total: u128| {
         let limits = MoveLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
         let step = wait_with_gas_alarm(

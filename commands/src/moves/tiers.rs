@@ -69,7 +69,7 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
 fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, Refusal> {
     let StepInput { state, wallet, holding, now, memory, .. } = *input;
     let ceiling = ceiling_of(state, wallet, asset);
-    let limits = MoveLimits::of(state, wallet, now);
+    let limits = MoveLimits::for_wallet(state, wallet, now);
     let (ceiling, limits) = match (ceiling, limits) {
         (Ok(Some(ceiling)), Ok(limits)) => (ceiling, limits),
         (Ok(None), _) => return Ok(None),

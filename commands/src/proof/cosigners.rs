@@ -38,7 +38,7 @@ impl Proofs {
         active: &ActiveKey,
         text: &str,
     ) -> Result<(), Stop> {
-        let places = CosignerSet::of_key(active).map_err(wait)?;
+        let places = CosignerSet::from_key(active).map_err(wait)?;
         let count = places.descriptor.keys().len();
         let key = active.plan.key;
         if let Some(signatures) = all_signatures(active, count) {
@@ -106,8 +106,8 @@ impl Proofs {
         work: SessionPurpose,
         text: &str,
     ) -> Result<String, Stop> {
-        let unsigned = UnsignedTx::of_message(sender, text).map_err(wait)?;
-        let places = CosignerSet::of_key(sender.key).map_err(wait)?;
+        let unsigned = UnsignedTx::for_message(sender, text).map_err(wait)?;
+        let places = CosignerSet::from_key(sender.key).map_err(wait)?;
         let cosigners: Vec<_> =
             places.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
         let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, String> {

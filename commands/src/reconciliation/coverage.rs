@@ -30,7 +30,7 @@ impl Coverage {
         let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         let in_use = wallets.filter(|wallet| !wallet.addresses.is_empty());
         let networks: BTreeSet<_> = in_use.map(|wallet| wallet.network).collect();
-        let comparison = |network| last?.of(network).filter(|compared| compared.block.is_some());
+        let comparison = |network| last?.get(network).filter(|compared| compared.block.is_some());
         let comparisons: BTreeMap<_, _> =
             networks.into_iter().map(|network| (network, comparison(network))).collect();
         let is_conclusive = |compared: &Compared| {

@@ -128,7 +128,7 @@ impl LastComparison {
         self.lock().iter().map(|(item, compared)| (*item, at(compared))).collect()
     }
 
-    pub fn of(&self, network: Network) -> Option<Compared> {
+    pub fn get(&self, network: Network) -> Option<Compared> {
         self.lock().get(&Item::Chain(network)).cloned().flatten()
     }
 
@@ -327,7 +327,7 @@ impl Reconciliation {
     /// Adds an alarm if our own node lacked capacity at the last comparison.
     fn with_alarm(&self, item: &Item, wait: Wait) -> Wait {
         let Item::Chain(network) = item else { return wait };
-        let liquidity = self.last.of(*network).and_then(|compared| compared.liquidity);
+        let liquidity = self.last.get(*network).and_then(|compared| compared.liquidity);
         let Some(reason) = liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity))
         else {
             return wait;

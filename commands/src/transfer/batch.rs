@@ -98,7 +98,7 @@ impl Transfers {
         let batch = TransferId(self.bus.new_id());
         let (request, payer, holders) = self.bus.read(|state| {
             let request = TransferRequest::from(&form_batch(state, batch, &members)?);
-            let payer = Payer::of(state, &request)?;
+            let payer = Payer::from_state(state, &request)?;
             let holders = trusted_holders(state, &payer.key);
             Ok::<_, Refusal>((request, payer, holders))
         })?;

@@ -130,14 +130,14 @@ impl StoredAttempt {
 
     /// Returns all cosigners, in the descriptor's order.
     pub fn cosigners(&self) -> Result<Vec<Cosigner>, PsbtError> {
-        let places = CosignerSet::of_key(&self.key)?;
+        let places = CosignerSet::from_key(&self.key)?;
         let signed = self.partials.keys().map(|place| usize::from(*place).saturating_sub(1));
         Ok(cosigners(&places, &signed.collect()))
     }
 
     /// Parses the attempt, and verifies each signature.
     pub fn parse(&self) -> Result<MultisigAttempt, PsbtError> {
-        let Ok(chain) = Chain::of(self.network) else {
+        let Ok(chain) = Chain::for_network(self.network) else {
             return refuse(ErrorCode::TransferState, "its network has no multisig wallets");
         };
         let unsigned = UnsignedTx::parse(chain, self.current.unsigned.as_slice())?;
@@ -148,7 +148,7 @@ impl StoredAttempt {
             Ok((partial.place, partial))
         });
         let partials = partials.collect::<Result<_, PsbtError>>()?;
-        let places = CosignerSet::of_key(&self.key)?;
+        let places = CosignerSet::from_key(&self.key)?;
         Ok(MultisigAttempt { number: self.current.attempt, places, unsigned, partials })
     }
 }
@@ -489,7 +489,7 @@ impl Transfers {
 /// Returns `None` for transactions that only our signers can complete.
 fn parse_multisig(network: Network, authorised: &AttemptAuthorised) -> Option<UnsignedTx> {
     let bytes = authorised.unsigned.as_slice();
-    let chain = Chain::of(network).ok().filter(|_| UnsignedTx::is_multisig(bytes))?;
+    let chain = Chain::for_network(network).ok().filter(|_| UnsignedTx::is_multisig(bytes))?;
     UnsignedTx::parse(chain, bytes).ok()
 }
 

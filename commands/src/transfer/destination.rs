@@ -203,7 +203,7 @@ async fn try_plan(
 ) -> Result<Result<Amount, PlanError>, StepError> {
     let quote = nodes.quote(transfer.intent.network()).await?;
     let estimate = estimate(bus, nodes, transfer).await?;
-    let payer = bus.read(|state| Payer::of(state, transfer))?;
+    let payer = bus.read(|state| Payer::from_state(state, transfer))?;
     let planned = build_first_attempt(nodes, &payer, transfer, &estimate, &quote).await;
     Ok(planned.map(|(planned, _)| planned.fee))
 }
@@ -276,7 +276,7 @@ pub(super) fn address_at(
     wallet: WalletId,
     path: AddressPath,
 ) -> Result<Address, Refusal> {
-    let WalletContext { holding, key, .. } = WalletContext::of(state, wallet)?;
+    let WalletContext { holding, key, .. } = WalletContext::from_state(state, wallet)?;
     let address = key_address(key, holding.network, path);
     address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
 }

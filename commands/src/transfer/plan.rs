@@ -94,7 +94,7 @@ impl Transfers {
             estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
         }
         let loaded = self.bus.read(|state| {
-            let payer = Payer::of(state, request)?;
+            let payer = Payer::from_state(state, request)?;
             Ok::<_, Refusal>((trusted_holders(state, &payer.key), payer))
         });
         let (holders, payer) = match loaded {

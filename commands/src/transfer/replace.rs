@@ -155,11 +155,11 @@ impl Transfers {
             let approved = attempts.request.intent.fee_cap;
             let cap = if cancels { cancellation_cap(state, attempts) } else { approved };
             // Earlier attempts may have paid fees without moving anything, and the cap is for all attempts together.
-            let lost_fees = TransferContext::of(state, id)?.lost_before(next_number)?;
+            let lost_fees = TransferContext::from_state(state, id)?.lost_before(next_number)?;
             let remaining_cap = cap.checked_sub(lost_fees).unwrap_or_default();
             let stuck = StuckTransfer { attempts, returns, cap: remaining_cap };
             let context =
-                WalletContext::of(state, attempts.request.intent.wallet)?.paying(&attempts.request);
+                WalletContext::from_state(state, attempts.request.intent.wallet)?.paying(&attempts.request);
             Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), holders))
         });
         let (planned, (key, holders)) = match planned {
@@ -219,7 +219,7 @@ impl Transfers {
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
     fn must_expire(&self, id: TransferId) -> Result<Option<Wait>, StepError> {
         let now = self.bus.now();
-        let next_at = self.bus.read(|state| TransferContext::of(state, id)?.next_at())?;
+        let next_at = self.bus.read(|state| TransferContext::from_state(state, id)?.next_at())?;
         Ok(next_at.filter(|next_at| now < *next_at).map(|next_at| {
             let reason = format!("a block can contain an earlier transaction until {next_at}");
             Wait::new(reason).until(next_at)
@@ -230,7 +230,7 @@ impl Transfers {
     async fn lapse(&self, id: TransferId, network: Network) -> Result<Next, StepError> {
         let node = self.node(network)?;
         let block = node.tip().await?;
-        let attempts = self.bus.read(|state| TransferContext::of(state, id)?.decode_all())?;
+        let attempts = self.bus.read(|state| TransferContext::from_state(state, id)?.decode_all())?;
         let transactions =
             attempts.into_iter().filter_map(|(number, decoded)| Some((number, decoded.id?)));
         for (attempt, transaction) in transactions {

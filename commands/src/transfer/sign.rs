@@ -109,7 +109,7 @@ impl Transfers {
         // Checks the attempt as signers do, so that they aren't asked for something that they would refuse.
         let now = self.bus.now();
         let checked = self.bus.read(|state| {
-            let context = TransferContext::of(state, id)?;
+            let context = TransferContext::from_state(state, id)?;
             check(&TransferContext { attempts, ..context }, now)
         })?;
         let signing = &mut memory.signing;

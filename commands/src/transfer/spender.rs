@@ -28,7 +28,7 @@ impl Transfers {
         let single_use = self.bus.read(|state| {
             Ok::<_, Refusal>(match holding(state, wallet)?.funds.spends(id)? {
                 Spends::Utxos(coins) => coins.into_iter().next().map(SingleUse::Output),
-                Spends::Balance { .. } => TransferContext::of(state, id)?.shared()?,
+                Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,
             })
         });

@@ -476,7 +476,7 @@ impl ChainLook<'_> {
     fn change(&self, to: WalletId, transaction: &Transaction) -> Result<Vec<Utxo>, StepError> {
         let family = family(self.attempts.request.intent.network())?;
         let change = self.transfers.bus.read(|state| {
-            let wallet = WalletContext::of(state, to)?;
+            let wallet = WalletContext::from_state(state, to)?;
             Ok::<_, Refusal>(family.change(&wallet, &transaction.signed.raw))
         });
         Ok(change??)

@@ -188,7 +188,7 @@ pub trait BusExt {
         account: Option<AccountId>,
     ) -> Address {
         let address = self.bus().read(|state| {
-            let WalletContext { holding, key, .. } = WalletContext::of(state, wallet).unwrap();
+            let WalletContext { holding, key, .. } = WalletContext::from_state(state, wallet).unwrap();
             key_address(key, holding.network, path).unwrap()
         });
         let derived = AddressDerived { address: address.clone(), path, account };
@@ -199,7 +199,7 @@ pub trait BusExt {
     /// Records a deposit, and then the confirmations that the policy requires.
     async fn credit(&self, seen: DepositSeen) -> DepositId {
         let network = seen.asset.network();
-        let deposit = DepositId::of(network, &seen.place);
+        let deposit = DepositId::derive(network, &seen.place);
         let confirmations = self
             .bus()
             .read(|state| state.charter.in_force().unwrap().policy.confirmations[&network]);

@@ -30,7 +30,7 @@ impl SecretId {
 
     /// SHA-256 of the 64 digits.
     pub fn hash(&self) -> Digest {
-        Digest::of(self.0.expose().as_bytes())
+        Digest::sha256(self.0.expose().as_bytes())
     }
 
     /// Derives a value that only the secret's holder can know, and that doesn't reveal the secret.
@@ -86,7 +86,7 @@ impl Invitation {
             ServiceKind::Compliance => [self.other, own],
         };
         let prefix = b"strongroom/invitation/v1\0".as_slice();
-        Digest::of(&[prefix, custody.as_bytes(), compliance.as_bytes()].concat())
+        Digest::sha256(&[prefix, custody.as_bytes(), compliance.as_bytes()].concat())
     }
 
     pub fn text(&self) -> SecretText {

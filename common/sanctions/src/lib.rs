@@ -95,14 +95,14 @@ fn wrong<T>(reason: impl Into<String>) -> Result<T, InvalidFile> {
 
 impl Source {
     /// The source of a list with this name.
-    pub fn of(list: &str) -> Option<&'static Self> {
+    pub fn for_list(list: &str) -> Option<&'static Self> {
         SOURCES.iter().find(|source| source.list == list)
     }
 
     pub fn read(&self, bytes: &[u8]) -> Result<File, InvalidFile> {
         let text = String::from_utf8_lossy(bytes);
         let mut file = (self.read)(text.strip_prefix('\u{feff}').unwrap_or(&text))?;
-        file.sha256 = Digest::of(bytes);
+        file.sha256 = Digest::sha256(bytes);
         // The institution's own list has addresses without names.
         if self.url.is_none() {
             return Ok(file);

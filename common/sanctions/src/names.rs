@@ -293,7 +293,7 @@ impl Listed {
 }
 
 impl Names {
-    pub fn of(file: &File) -> Self {
+    pub fn from_file(file: &File) -> Self {
         let listed = |entry: &Entry| {
             let born = if entry.is_partial { BTreeSet::new() } else { entry.born.clone() };
             let name = |(place, text): (usize, &String)| Listed {

@@ -35,7 +35,7 @@ const UK: &str = "Report Date: 13-Feb-2026\nLast Updated,Unique ID,Name 6,Name 1
     02/02/2024,RUS0042,PETROV,Ivan,Ivanovich,dd/mm/1966\n02/02/2024,RUS0042,PETROFF,Ivan,,\n";
 
 fn read(list: &str, text: &str) -> Result<File, String> {
-    let read = Source::of(list).unwrap().read(text.as_bytes());
+    let read = Source::for_list(list).unwrap().read(text.as_bytes());
     read.map_err(|error| error.to_string())
 }
 
@@ -154,13 +154,13 @@ fn one_unexpected_word_never_costs_a_whole_list() {
     // Letters in another encoding, as in one name of a file from several hands.
     let text = UK.replace("PETROFF", "PETR\u{d6}V");
     let bytes: Vec<u8> = text.chars().map(|letter| u8::try_from(letter).unwrap()).collect();
-    let file = Source::of("uk").unwrap().read(&bytes).unwrap();
+    let file = Source::for_list("uk").unwrap().read(&bytes).unwrap();
     assert_eq!(file.partial(), ["RUS0042"]);
     // Whoever has an unreadable year of birth is compared by name alone.
-    let unread = Names::of(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
+    let unread = Names::from_file(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
     let name = Name::new("Ivan Petroff");
     assert!(!unread.like(&name, Some(1999), false, 92).is_empty());
-    assert!(Names::of(&read("uk", UK).unwrap()).like(&name, Some(1999), false, 92).is_empty());
+    assert!(Names::from_file(&read("uk", UK).unwrap()).like(&name, Some(1999), false, 92).is_empty());
 }
 
 /// All names of each person on OFAC's list.
@@ -178,7 +178,7 @@ fn ofac_names() -> File {
 
 #[test]
 fn a_name_is_found_in_other_spellings_and_scripts() {
-    let names = Names::of(&read("un", UN).unwrap());
+    let names = Names::from_file(&read("un", UN).unwrap());
     for (name, born, is_found) in [
         ("Éric Badege", Some(1971), true),
         ("Badege, Erik", Some(1973), true),
@@ -217,7 +217,7 @@ fn a_name_is_found_with_other_word_boundaries() {
 fn listed_names_are_found_with_any_space_removed() {
     for entry in ofac_names().entries.iter().step_by(10) {
         let listed = &entry.names[0];
-        let names = Names::of(&File::new(None, vec![entry.clone()]));
+        let names = Names::from_file(&File::new(None, vec![entry.clone()]));
         for (space, _) in listed.match_indices(' ') {
             let joined =
                 [listed[..space].trim_end_matches([',', '.']), &listed[space + 1..]].concat();
@@ -260,7 +260,7 @@ fn names_in_their_original_script_are_read_and_compared() {
         ("uk", uk, "시험자", true),
         ("uk", uk, "홍길동", false),
     ] {
-        let names = Names::of(&read(list, text).unwrap());
+        let names = Names::from_file(&read(list, text).unwrap());
         let is_like = !names.like(&Name::new(name), None, false, 88).is_empty();
         assert_eq!(is_like, is_found, "{list}: {name}");
     }
@@ -289,7 +289,7 @@ fn people_are_compared_with_people_and_whole_names() {
         born: [born].into(),
         ..Entry::default()
     };
-    let names = Names::of(&File::new(
+    let names = Names::from_file(&File::new(
         None,
         vec![
             entry("ship", Some(false), ["MARIELLA", "ANNA MARIELLA"], 2001),
@@ -323,7 +323,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     let firsts = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
     let lasts = "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker";
     let list = ofac_names();
-    let names = Names::of(&list);
+    let names = Names::from_file(&list);
     let mut born = (1950..2000).cycle();
     let mut doubtful = 0;
     for first in firsts.split(' ') {
@@ -339,7 +339,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     for entry in list.entries.iter().filter(|entry| entry.names.len() > 1) {
         let mut others = entry.clone();
         let alias = Name::new(&others.names.remove(1));
-        let others = Names::of(&File::new(None, vec![others]));
+        let others = Names::from_file(&File::new(None, vec![others]));
         people += 1;
         recognised += usize::from(!others.like(&alias, None, false, 88).is_empty());
     }

@@ -34,7 +34,7 @@ pub enum KekKind {
 }
 
 impl KekKind {
-    pub(crate) fn of(code: u8) -> Option<Self> {
+    pub(crate) fn from_code(code: u8) -> Option<Self> {
         [Self::Passphrase, Self::Token, Self::Vault].into_iter().find(|kind| *kind as u8 == code)
     }
 

@@ -112,7 +112,7 @@ pub enum CodeError {
 pub struct AnimatedQr(Encoder<'static>);
 
 impl AnimatedQr {
-    pub fn of(content: Content, data: &[u8]) -> Result<Self, CodeError> {
+    pub fn new(content: Content, data: &[u8]) -> Result<Self, CodeError> {
         let packed = content.pack(data).map_err(|error| CodeError::Draw(error.to_string()))?;
         let most = MAX_PARTS.saturating_mul(content.part());
         if packed.len() > most {
@@ -137,7 +137,7 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn of(content: Content) -> Self {
+    pub fn new(content: Content) -> Self {
         Self { content, decoder: Decoder::default() }
     }
 
@@ -203,7 +203,7 @@ pub fn show(
     out: &mut impl Write,
     mut is_over: impl FnMut() -> bool,
 ) -> Result<(), CodeError> {
-    let mut codes = AnimatedQr::of(content, data)?;
+    let mut codes = AnimatedQr::new(content, data)?;
     write!(out, "\x1b[2J")?;
     loop {
         write!(out, "\x1b[H{}", draw(&codes.next_text()?, content.size())?)?;

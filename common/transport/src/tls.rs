@@ -35,7 +35,7 @@ pub type Accept = Arc<dyn Fn(&CertificateDer<'_>, &[CertificateDer<'_>]) -> bool
 
 /// The configuration of the server, which connects only to the holder of the Ed25519 key `pinned`.
 pub fn connecting(key: &TlsKey, pinned: [u8; 32]) -> Result<ClientConfig, Error> {
-    let verifier = PeerVerifier::of_keys(hybrid_only(), move |shown| shown == pinned);
+    let verifier = PeerVerifier::for_keys(hybrid_only(), move |shown| shown == pinned);
     let resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.for_rustls()));
     Ok(without_resumption(client_builder(verifier)?.with_client_cert_resolver(resolver)))
 }
@@ -45,7 +45,7 @@ pub fn listening(
     key: &TlsKey,
     is_pinned: impl Fn([u8; 32]) -> bool + Send + Sync + 'static,
 ) -> Result<Arc<ServerConfig>, Error> {
-    let verifier = PeerVerifier::of_keys(hybrid_only(), is_pinned);
+    let verifier = PeerVerifier::for_keys(hybrid_only(), is_pinned);
     let resolver = Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.for_rustls()));
     Ok(without_tickets(server_builder(verifier)?.with_cert_resolver(resolver)))
 }
@@ -56,7 +56,7 @@ pub fn connecting_with_certificate(
     key: PrivateKeyDer<'static>,
     accept: Accept,
 ) -> Result<ClientConfig, Error> {
-    let builder = client_builder(PeerVerifier::of_certificates(accept))?;
+    let builder = client_builder(PeerVerifier::for_certificates(accept))?;
     Ok(without_resumption(builder.with_client_auth_cert(vec![certificate], key)?))
 }
 
@@ -66,7 +66,7 @@ pub fn listening_with_certificate(
     key: PrivateKeyDer<'static>,
     accept: Accept,
 ) -> Result<Arc<ServerConfig>, Error> {
-    let builder = server_builder(PeerVerifier::of_certificates(accept))?;
+    let builder = server_builder(PeerVerifier::for_certificates(accept))?;
     Ok(without_tickets(builder.with_single_cert(vec![certificate], key)?))
 }
 
@@ -74,7 +74,7 @@ pub fn listening_with_certificate(
 /// `pinned`.
 pub fn anonymous(pinned: CertificateDer<'static>) -> Result<ClientConfig, Error> {
     let accept: Accept = Arc::new(move |shown, others| others.is_empty() && **shown == *pinned);
-    let builder = client_builder(PeerVerifier::of_certificates(accept))?;
+    let builder = client_builder(PeerVerifier::for_certificates(accept))?;
     Ok(without_resumption(builder.with_no_client_auth()))
 }
 
@@ -154,7 +154,7 @@ impl fmt::Debug for PeerVerifier {
 }
 
 impl PeerVerifier {
-    fn of_keys(
+    fn for_keys(
         provider: CryptoProvider,
         is_pinned: impl Fn([u8; 32]) -> bool + Send + Sync + 'static,
     ) -> Self {
@@ -164,7 +164,7 @@ impl PeerVerifier {
         Self { accept, provider: Arc::new(provider), has_raw_keys: true }
     }
 
-    fn of_certificates(accept: Accept) -> Self {
+    fn for_certificates(accept: Accept) -> Self {
         Self { accept, provider: Arc::new(hybrid_first()), has_raw_keys: false }
     }
 

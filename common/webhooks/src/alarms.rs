@@ -127,7 +127,7 @@ impl AlarmBoard {
     /// repeated after a crash.
     fn announce(&self, change: &str, at: Timestamp, alarm: &Alarm) -> Result<(), StepError> {
         let Alarm { job, subject, since, .. } = alarm;
-        let hash = Digest::of(format!("{job} {subject} {since}").as_bytes()).to_string();
+        let hash = Digest::sha256(format!("{job} {subject} {since}").as_bytes()).to_string();
         self.0.webhooks.announce(&Announcement {
             id: format!("alarm-{change}-{}", hash.get(..32).unwrap_or(&hash)),
             kind: format!("alarm.{change}"),

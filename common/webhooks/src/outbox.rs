@@ -65,7 +65,7 @@ impl Delivery {
         }
     }
 
-    pub fn of(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         [Self::Waiting, Self::Delivered, Self::GivenUp]
             .into_iter()
             .find(|delivery| delivery.name() == name)
@@ -364,7 +364,7 @@ fn message(row: &Row<'_>) -> Result<Message, OutboxError> {
         position: read_unsigned(row, 4)?,
         lane: row.get(5)?,
         body: row.get(6)?,
-        delivery: Delivery::of(&delivery).ok_or(OutboxError::Damaged(place))?,
+        delivery: Delivery::from_name(&delivery).ok_or(OutboxError::Damaged(place))?,
         attempts: row.get(8)?,
         next_at: read_unsigned(row, 9)?,
         last: row.get(10)?,

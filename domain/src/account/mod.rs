@@ -148,7 +148,7 @@ pub struct AccountTotals {
 
 impl AccountTotals {
     /// Nothing, if the account isn't open.
-    pub(crate) fn of(account: &Account) -> Self {
+    pub(crate) fn from_account(account: &Account) -> Self {
         account.0.as_ref().map_or_else(Self::default, |claim| Self {
             total: claim.total,
             pending: claim.pending,

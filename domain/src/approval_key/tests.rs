@@ -12,7 +12,7 @@ const ORIGIN: &str = "https://approve.custody.example";
 const FLAGS: u8 = 0b0001_1101;
 
 fn secret() -> SigningKey {
-    SigningKey::from_slice(&crate::Digest::of(b"a passkey").0).expect("a scalar")
+    SigningKey::from_slice(&crate::Digest::sha256(b"a passkey").0).expect("a scalar")
 }
 
 fn point() -> Bytes {

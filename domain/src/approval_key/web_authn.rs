@@ -51,13 +51,13 @@ pub(super) fn verify(
     }
     let Ok(signature) = Signature::from_der(signature.as_slice()) else { return false };
     let mut signed = authenticator_data.0.clone();
-    signed.extend_from_slice(&Digest::of(client_data.as_slice()).0);
+    signed.extend_from_slice(&Digest::sha256(client_data.as_slice()).0);
     key.verify(&signed, &signature).is_ok()
 }
 
 /// The challenge that a page sends to the authenticator: base64url of the statement's SHA-256.
 fn challenge(text: &str) -> String {
-    URL_SAFE_NO_PAD.encode(Digest::of(text.as_bytes()).0)
+    URL_SAFE_NO_PAD.encode(Digest::sha256(text.as_bytes()).0)
 }
 
 /// Checks the browser's part of the assertion (§7.2 steps 7 to 13).
@@ -82,7 +82,7 @@ fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
     let Some(bytes) = authenticator_data.array::<37>() else { return false };
     let Some((rp_id_hash, [flags, ..])) = bytes.split_first_chunk::<32>() else { return false };
     let flags = *flags;
-    *rp_id_hash == Digest::of(rp_id.as_bytes()).0
+    *rp_id_hash == Digest::sha256(rp_id.as_bytes()).0
         && flags & PRESENT_AND_VERIFIED == PRESENT_AND_VERIFIED
         && flags & MORE_FOLLOWS == 0
         // Level 3 §6.1.3: only eligible credentials can be backed up.

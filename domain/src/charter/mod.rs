@@ -87,7 +87,7 @@ pub enum Command {
 
 impl Charter {
     #[cfg(test)]
-    pub(crate) const fn of(charter: CharterInForce) -> Self {
+    pub(crate) const fn new(charter: CharterInForce) -> Self {
         Self(Some(charter))
     }
 

@@ -24,7 +24,7 @@ pub(super) fn open_account(
 pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> DecisionResult {
     if !asset.is_native() {
         check_admitted(state, asset)?;
-        let expected_id = AccountId::of(client, asset);
+        let expected_id = AccountId::derive(client, asset);
         if id != expected_id {
             let reason = format!("the client's account in {asset} has the id {expected_id}");
             return ErrorCode::AccountState.refuse(reason);
@@ -86,7 +86,7 @@ pub fn credited_account(
     asset: Asset,
 ) -> Result<AccountId, Refusal> {
     let claim = state.active_account(owner)?;
-    Ok(if claim.asset == asset { owner } else { AccountId::of(claim.client, asset) })
+    Ok(if claim.asset == asset { owner } else { AccountId::derive(claim.client, asset) })
 }
 
 /// Whether a client can be credited with an asset. Anybody can send thousands of worthless items of a collection, and

@@ -66,7 +66,7 @@ pub fn allowance_move(
         (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
     };
     let network = state.active_wallet(wallet)?.network;
-    let limits = MoveLimits::of(state, wallet, now)?;
+    let limits = MoveLimits::for_wallet(state, wallet, now)?;
     let intent = Intent {
         transfer,
         reference: None,

@@ -67,7 +67,7 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 /// deposit, so everything that the log knows about its address, account and asset is compared first.
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     let holding = state.active_wallet(seen.wallet)?;
-    if id != DepositId::of(holding.network, &seen.place) {
+    if id != DepositId::derive(holding.network, &seen.place) {
         let reason = "a deposit's id must be derived from its network and place";
         return ErrorCode::DepositState.refuse(reason);
     }
@@ -130,7 +130,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
 /// it.
 pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> DecisionResult {
     let network = state.active_wallet(seen.wallet)?.network;
-    let id = DepositId::of(network, &seen.place);
+    let id = DepositId::derive(network, &seen.place);
     if state.deposits.contains_key(&id) {
         return ErrorCode::DepositState.refuse("there is such a deposit already");
     }
@@ -194,7 +194,7 @@ fn tokens_beside<'a>(
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
     let network = native.asset.network();
     let tokens = state.policy()?.tokens.on(network).filter_map(|(asset, _)| {
-        let id = DepositId::of(network, &DepositSeen::place_in(&native.place, asset));
+        let id = DepositId::derive(network, &DepositSeen::place_in(&native.place, asset));
         // A server could invent a token, and call it undone before observers look at it.
         let deposit = state.deposits.get(&id).filter(|_| state.has_deposit_in_block(id))?;
         Some((id, deposit.seen()?))

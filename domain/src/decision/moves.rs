@@ -41,7 +41,7 @@ pub struct MoveLimits {
 
 impl MoveLimits {
     /// Refuses a wallet whose moves nobody has agreed to.
-    pub fn of(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
+    pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
         let holding = state.active_wallet(id)?;
         if let Some(approved) = &holding.rotation {
             let Rotation { successor, fees_from, fee_cap, fee_total, .. } = approved.rotation;
@@ -72,7 +72,7 @@ pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal
 pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> DecisionResult {
     let MoveRequested { intent, internal } = requested;
     let holding = state.active_wallet(intent.wallet)?;
-    let limits = MoveLimits::of(state, intent.wallet, now)?;
+    let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
         return refuse("it must name the proposal that gave the wallet up, or none without one");
     }
@@ -117,7 +117,7 @@ pub(super) fn check_budget(
 ) -> Result<(), Refusal> {
     let TransferRequest { internal: Some(internal), intent, .. } = request else { return Ok(()) };
     let (budget, total) = if internal.rotation.is_some() {
-        let limits = MoveLimits::of(state, intent.wallet, now)?;
+        let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
         (limits.budget, limits.total)
     } else {
         // A move that began before its wallet was given up still counts as upkeep.
@@ -260,7 +260,7 @@ fn check_spent(holding: &ActiveWallet, requested: &MoveRequested) -> Result<(), 
             }
         }
         Funds::Balance(balance) => {
-            let free = balance.at(*from).of(intent.asset).free();
+            let free = balance.at(*from).balance_in(intent.asset).free();
             if !outpoints.is_empty() || intent.amount > free {
                 return refuse(format!("the address has only {free} free"));
             }
@@ -344,7 +344,7 @@ pub(super) fn arrive(
     let funds = if holding.network.funds().has_utxos() {
         wallet::Command::AddCoin(Utxo { outpoint, amount: paid, tokens, path })
     } else {
-        let deposit = DepositId::of(holding.network, outpoint.txid.as_str());
+        let deposit = DepositId::derive(holding.network, outpoint.txid.as_str());
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
@@ -399,7 +399,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
     let funds = if network.funds().has_utxos() {
         wallet::Command::RemoveCoin(outpoint)
     } else {
-        let deposit = DepositId::of(network, outpoint.txid.as_str());
+        let deposit = DepositId::derive(network, outpoint.txid.as_str());
         let path = wallets::balance_of(state.active_wallet(*to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
@@ -409,5 +409,5 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
 
 /// Whether this place on a chain is one of our moves, and so nobody's deposit.
 pub(super) fn is_move(state: &State, network: Network, place: &str) -> bool {
-    state.moved.contains(&DepositId::of(network, DepositSeen::transaction(place)))
+    state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
 }

@@ -78,7 +78,7 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
             let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
             let authorised = signed.chain(superseded).chain([&attempts.current]);
             let transactions: BTreeSet<_> = authorised
-                .map(|attempt| Digest::of(attempt.unsigned.as_slice()).to_string())
+                .map(|attempt| Digest::sha256(attempt.unsigned.as_slice()).to_string())
                 .collect();
             let request = &attempts.request;
             hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
@@ -148,7 +148,7 @@ fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -
     let policy = state.policy().ok()?;
     let confirmations = policy.confirmations.get(&network);
     let hashed = (network, key, confirmations, policy.settled_after(network), content);
-    serde_json::to_vec(&hashed).ok().map(|bytes| Digest::of(&bytes))
+    serde_json::to_vec(&hashed).ok().map(|bytes| Digest::sha256(&bytes))
 }
 
 /// Returns the attempts of a fact about a transfer, unless another attempt has followed.
@@ -264,7 +264,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
 /// UTXOs, moves pay no deposit address.
 pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let Some(network) = state.network_of(seen.wallet) else { return false };
-    let transaction = DepositId::of(network, DepositSeen::transaction(&seen.place));
+    let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.place));
     !network.funds().has_utxos()
         && !state.own_payments.contains(&transaction)
         && seen.senders.iter().flatten().any(|sender| state.is_own_address(network, sender))

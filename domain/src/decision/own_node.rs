@@ -74,7 +74,7 @@ fn has_arrived(state: &State, network: Network, transfer: &Transfer) -> bool {
     let txid = payment.confirmed.outpoint().txid;
     (0..2).any(|vout| {
         let outpoint = OutPoint { txid: txid.clone(), vout }.to_string();
-        state.deposits.contains_key(&DepositId::of(network, &outpoint))
+        state.deposits.contains_key(&DepositId::derive(network, &outpoint))
     })
 }
 

@@ -162,7 +162,7 @@ impl KeepYears {
     /// What EU law demands (Regulation 2024/1624, article 77). Lawyers decide whether it applies.
     pub const EU: Self = Self { identity: 5, travel_rule: 5, contact: 0, reserves: 0 };
 
-    pub const fn of(&self, purpose: Purpose) -> u8 {
+    pub const fn for_purpose(&self, purpose: Purpose) -> u8 {
         match purpose {
             Purpose::Identity | Purpose::Case => self.identity,
             Purpose::TravelRule => self.travel_rule,

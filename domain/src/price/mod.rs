@@ -44,7 +44,7 @@ pub struct Prices(BTreeMap<Asset, Quote>);
 
 impl Prices {
     /// The newest price of an asset, whatever its age and currency.
-    pub fn of(&self, asset: Asset) -> Option<&Quote> {
+    pub fn get(&self, asset: Asset) -> Option<&Quote> {
         self.0.get(&asset)
     }
 
@@ -80,7 +80,7 @@ impl Aggregate for Prices {
         if quoted.minor_units.is_zero() {
             return ErrorCode::PriceInvalid.refuse("a price of nothing would let every limit pass");
         }
-        match self.of(quoted.asset) {
+        match self.get(quoted.asset) {
             // The server can record the same price again, which changes nothing.
             Some(last) if *last == Quote::from(&quoted) => Ok(Vec::new()),
             Some(last) if quoted.at <= last.at => {
@@ -96,7 +96,7 @@ impl Aggregate for Prices {
 
     fn evolve(&mut self, event: &PriceEvent, _: Timestamp) -> Result<(), Corrupt> {
         let PriceEvent::Quoted(quoted) = event;
-        if self.of(quoted.asset).is_some_and(|last| last.at >= quoted.at) {
+        if self.get(quoted.asset).is_some_and(|last| last.at >= quoted.at) {
             let aggregate = Self::KIND;
             let event = event.kind();
             return Err(Corrupt { aggregate, state: "newer", event });

@@ -19,7 +19,7 @@ fn the_newest_price_counts() {
         .when(quoted(9_100, 2))
         .then([quoted(9_100, 2).into()]);
     let quote = quoted(9_100, 2);
-    assert_eq!(prices.of(quote.asset), Some(&Quote::from(&quote)));
+    assert_eq!(prices.get(quote.asset), Some(&Quote::from(&quote)));
     assert_eq!(prices.newest().len(), 1);
 }
 

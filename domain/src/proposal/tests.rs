@@ -47,7 +47,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
 }
 
 fn key(n: u128) -> SigningKey {
-    SigningKey::from_bytes(&crate::Digest::of(&n.to_be_bytes()).0)
+    SigningKey::from_bytes(&crate::Digest::sha256(&n.to_be_bytes()).0)
 }
 
 /// An answer that its approver signed, because there is no other way to create one.
@@ -104,7 +104,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         opened_at: Head::default(),
     };
     let answers = Answers::none(opened.clone());
-    let charter = crate::charter::Charter::of(in_force);
+    let charter = crate::charter::Charter::new(in_force);
     let state = crate::State { charter, ..crate::State::default() };
     let text = statement::approval(&state, &place, &answers, answer, person(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());

@@ -52,7 +52,7 @@ pub(super) fn describe(tokens: &Tokens, asset: Asset) -> (String, u8) {
 
 impl Claims {
     /// Copies the claims of all accounts for the open epoch.
-    pub fn of(state: &State) -> Self {
+    pub fn from_state(state: &State) -> Self {
         let mut claims = Self::default();
         claims.copy(state, None, usize::MAX);
         claims

@@ -32,7 +32,7 @@ impl EpochClaims {
             let has_claims = state.reserves.open().is_some_and(|epoch| epoch.trees.is_empty());
             if self.found.is_none() && has_claims {
                 let facts = state.reserves.facts(size, root, time);
-                self.found = facts.map(|facts| (facts, Claims::of(state)));
+                self.found = facts.map(|facts| (facts, Claims::from_state(state)));
             }
         }
     }

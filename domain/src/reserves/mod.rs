@@ -190,14 +190,14 @@ impl Reserves {
         epoch.position = position;
         epoch.owed = owed;
         epoch.tokens = tokens;
-        let reserves = wallets.iter().filter_map(|(id, wallet)| Some((*id, Reserve::of(wallet)?)));
+        let reserves = wallets.iter().filter_map(|(id, wallet)| Some((*id, Reserve::from_wallet(wallet)?)));
         epoch.wallets = reserves.collect();
     }
 }
 
 impl Reserve {
     /// Returns `None` if the wallet holds nothing.
-    fn of(wallet: &Wallet) -> Option<Self> {
+    fn from_wallet(wallet: &Wallet) -> Option<Self> {
         let holding = wallet.active().ok()?;
         let network = holding.network;
         let nothing = Amount::ZERO;
@@ -271,7 +271,7 @@ impl Epoch {
         let mut lines = Vec::new();
         for (wallet, reserve) in &self.wallets {
             let Reserve { network, assets, block, signature } = reserve;
-            let signature = signature.as_ref().map(|text| Digest::of(text.as_bytes()));
+            let signature = signature.as_ref().map(|text| Digest::sha256(text.as_bytes()));
             let wallet = *wallet;
             let network = *network;
             let block = block.as_ref();
@@ -376,7 +376,7 @@ impl Epoch {
         let Some(totals) = self.totals() else {
             return refuse("its wallets come to more than 2^128 base units");
         };
-        let reserves = Digest::of(&self.manifest());
+        let reserves = Digest::sha256(&self.manifest());
         let epoch = self.number;
         let root = epoch_root(liabilities, reserves);
         let mut events = Vec::new();

@@ -58,7 +58,7 @@ pub(crate) fn witnesses(charter: &CharterInForce) -> Message {
         let key = match witness.algorithm {
             WitnessAlgorithm::Ed25519 => phrase!("ed25519 {}", witness.key),
             WitnessAlgorithm::MlDsa44 => {
-                phrase!("ml-dsa-44 SHA-256 {}", Digest::of(witness.key.as_slice()))
+                phrase!("ml-dsa-44 SHA-256 {}", Digest::sha256(witness.key.as_slice()))
             }
         };
         phrase!("  outside witness {} with {}", witness.name, key)

@@ -93,7 +93,7 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
 /// Returns the number and the hash of some addresses, because there can be too many to list.
 fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
     let lines = Message::default().lines(addresses).to_string();
-    phrase!("{}, one a line with SHA-256 {}", addresses.len(), Digest::of(lines.as_bytes()))
+    phrase!("{}, one a line with SHA-256 {}", addresses.len(), Digest::sha256(lines.as_bytes()))
 }
 
 /// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it

@@ -21,7 +21,7 @@ pub fn founding(charter: &CharterText) -> String {
             edition
         ))
         .line(phrase!("  ed25519 {}", charter.log_key))
-        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::of(charter.log_key_ml_dsa_44.as_slice())))
+        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::sha256(charter.log_key_ml_dsa_44.as_slice())))
         .line("")
         .and(charter.people.iter().map(describe_person).collect())
         .and(charter.signers.iter().map(describe_signer).collect())

@@ -84,7 +84,7 @@ pub(crate) fn whole(policy: &Policy) -> Message {
 /// SHA-256 of the policy's JSON, as it is in the log.
 pub(super) fn hash(policy: &Policy) -> Digest {
     // This doesn't fail, because all keys of a policy's maps are text.
-    Digest::of(&serde_json::to_vec(policy).unwrap_or_default())
+    Digest::sha256(&serde_json::to_vec(policy).unwrap_or_default())
 }
 
 /// Returns the sentences that approvers read about a policy, each under its name. They name no account's client.

@@ -89,7 +89,7 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
 pub fn visit(log: LogId, visited: &Visited) -> String {
     let Visited { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
         visited;
-    let answers = Digest::of(&serde_json::to_vec(answers).unwrap_or_default());
+    let answers = Digest::sha256(&serde_json::to_vec(answers).unwrap_or_default());
     Message::titled("Strongroom visit, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
@@ -140,7 +140,7 @@ fn share_lines(
 fn public_lines(public_key: &Bytes, public_package: &Bytes) -> Message {
     Message::default()
         .line(phrase!("Public key: {}", public_key))
-        .line(phrase!("Public package: SHA-256 {}", Digest::of(public_package.as_slice())))
+        .line(phrase!("Public package: SHA-256 {}", Digest::sha256(public_package.as_slice())))
 }
 
 fn numbered_officers(officers: &[PersonId]) -> Message {

@@ -70,7 +70,7 @@ pub struct CountedRequest {
 
 impl CountedRequest {
     /// Returns what an entry with this date requests.
-    pub fn of(requested: &crate::transfer::Requested, time: Timestamp) -> Self {
+    pub fn from_event(requested: &crate::transfer::Requested, time: Timestamp) -> Self {
         let crate::transfer::Requested { intent, maker, client, decision, .. } = requested;
         Self {
             transfer: intent.transfer,

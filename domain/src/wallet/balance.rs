@@ -83,7 +83,7 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    fn of(reserved: &BalanceReserved) -> Self {
+    fn from_event(reserved: &BalanceReserved) -> Self {
         let BalanceReserved { transfer: _, from, account_nonce, own_pays_fee, sums } =
             reserved.clone();
         Self { from, account_nonce, own_pays_fee, sums }
@@ -133,7 +133,7 @@ impl AssetBalance {
 }
 
 impl ChainAccount {
-    pub fn of(&self, asset: Asset) -> AssetBalance {
+    pub fn balance_in(&self, asset: Asset) -> AssetBalance {
         self.assets.get(&asset).copied().unwrap_or_default()
     }
 
@@ -165,8 +165,8 @@ impl Balance {
     }
 
     /// What the wallet's own address has of an asset.
-    pub fn of(&self, asset: Asset) -> AssetBalance {
-        self.at(AddressPath::OWN).of(asset)
+    pub fn balance_in(&self, asset: Asset) -> AssetBalance {
+        self.at(AddressPath::OWN).balance_in(asset)
     }
 
     /// The nonce that the next transfer from the wallet's own address takes.
@@ -281,7 +281,7 @@ impl Balance {
     }
 
     pub(super) fn reverse(&self, reversed: FundsReversed) -> Result<Vec<WalletEvent>, Refusal> {
-        let balance = self.at(reversed.path).of(reversed.asset);
+        let balance = self.at(reversed.path).balance_in(reversed.asset);
         if balance.missing.checked_add(reversed.amount).is_none() {
             let reason = "the shortfall would be more than the ledger can hold (2^128 base units)";
             return ErrorCode::AmountInvalid.refuse(reason);
@@ -290,7 +290,7 @@ impl Balance {
     }
 
     pub(super) fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
-        let wanted = Reservation::of(&reserved);
+        let wanted = Reservation::from_event(&reserved);
         if let Some(reservation) = self.reserved.get(&reserved.transfer) {
             if *reservation == wanted {
                 return Ok(Vec::new());
@@ -309,7 +309,7 @@ impl Balance {
             return ErrorCode::WalletReserved.refuse("no transaction can have this nonce (EIP-2681)");
         }
         for (asset, sum) in &reserved.sums {
-            let free = self.at(wanted.payer(*asset)).of(*asset).free();
+            let free = self.at(wanted.payer(*asset)).balance_in(*asset).free();
             if *sum > free {
                 let reason =
                     format!("payment and fee cap need {sum} of {asset}, but only {free} is free");
@@ -340,7 +340,7 @@ impl Balance {
         }
         for (asset, sum) in &raised.sums {
             let more = sum.checked_sub(before(asset));
-            let free = self.at(reservation.payer(*asset)).of(*asset).free();
+            let free = self.at(reservation.payer(*asset)).balance_in(*asset).free();
             if more.is_none_or(|more| more > free) {
                 let reason =
                     format!("{sum} of {asset} would be reserved, but only {free} more is free");
@@ -372,7 +372,7 @@ impl Balance {
                 if let Some(nonce) = reserved.account_nonce {
                     self.account(reserved.from).take_nonce(nonce)?;
                 }
-                self.add_reservation(reserved.transfer, Reservation::of(reserved))
+                self.add_reservation(reserved.transfer, Reservation::from_event(reserved))
             }
             E::ReservationRaised(ReservationRaised { transfer, sums }) => {
                 let reservation = self.release(*transfer)?;

@@ -193,7 +193,7 @@ impl Utxo {
     }
 
     /// What it has of an asset.
-    pub fn of(&self, asset: Asset) -> Amount {
+    pub fn amount_in(&self, asset: Asset) -> Amount {
         if asset.is_native() {
             self.amount
         } else {

@@ -69,7 +69,7 @@ pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Utxo>) -> AssetAmoun
 }
 
 impl Funds {
-    pub(super) fn of(model: FundsModel) -> Self {
+    pub(super) fn empty(model: FundsModel) -> Self {
         if model.has_utxos() {
             Self::Coins(UtxoSet::default())
         } else {
@@ -123,7 +123,7 @@ impl Funds {
     pub fn free(&self, asset: Asset) -> Amount {
         match self {
             Self::Coins(coins) => coins.free.sum(asset),
-            Self::Balance(balance) => balance.of(asset).free(),
+            Self::Balance(balance) => balance.balance_in(asset).free(),
         }
     }
 
@@ -146,7 +146,7 @@ impl Funds {
                 let reserved = coins.reserved.values().flatten();
                 let on_chain = reserved.filter(|(outpoint, _)| !coins.gone.contains(*outpoint));
                 on_chain.fold(coins.free.sum(asset), |sum, (_, coin)| {
-                    sum.saturating_add(coin.of(asset))
+                    sum.saturating_add(coin.amount_in(asset))
                 })
             }
             Self::Balance(balance) => balance.total(asset),

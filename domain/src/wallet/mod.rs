@@ -279,7 +279,7 @@ impl Aggregate for Wallet {
                     key: created.key,
                     tier: created.tier,
                     addresses: Addresses::default(),
-                    funds: Funds::of(created.network.funds()),
+                    funds: Funds::empty(created.network.funds()),
                     rotation: None,
                 });
                 Ok(())

@@ -225,7 +225,7 @@ fn a_released_nonce_is_taken_first() {
 fn left(wallet: &Wallet) -> (u128, u128, u64) {
     let balance = wallet.active().and_then(|holding| holding.funds.balance().cloned());
     let balance = balance.expect("a balance");
-    let ether = balance.of(ETH);
+    let ether = balance.balance_in(ETH);
     (ether.free().units(), ether.held().units(), balance.lowest_nonce())
 }
 
@@ -329,7 +329,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
         .then([reserved.into()]);
     let free = |wallet: &Wallet| {
         let balance = wallet.active().expect("open").funds.balance().expect("a balance").clone();
-        [balance.of(sol), balance.at(client).of(usdc)].map(|balance| balance.free().units())
+        [balance.balance_in(sol), balance.at(client).balance_in(usdc)].map(|balance| balance.free().units())
     };
     assert_eq!(free(&wallet), [70, 0]);
     let spent = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(20))]);

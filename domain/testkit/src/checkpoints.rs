@@ -62,7 +62,7 @@ pub fn external_witness(n: usize, algorithm: WitnessAlgorithm) -> OutsideWitness
 }
 
 fn external_witness_key(name: &str, algorithm: WitnessAlgorithm) -> WitnessKey {
-    let seed = Digest::of(name.as_bytes()).0;
+    let seed = Digest::sha256(name.as_bytes()).0;
     let name = KeyName::new(name).unwrap();
     match algorithm {
         WitnessAlgorithm::Ed25519 => WitnessKey::ed25519(name, &seed).unwrap(),

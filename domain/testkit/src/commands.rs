@@ -71,7 +71,7 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     } else {
         (Network::ETHEREUM_DEV, txid(n).to_string(), eth_address(), ETH_ACCOUNT)
     };
-    let id = DepositId::of(network, &place);
+    let id = DepositId::derive(network, &place);
     let asset = network.native_asset();
     let amount = Amount::new(amount);
     let origin = DepositOrigin::Payment;

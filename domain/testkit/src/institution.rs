@@ -167,7 +167,7 @@ pub fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
 /// A difference: the wallet on Ethereum has `more` on its chain than in the log.
 pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
-    let recorded = balance.of(ETH).amount;
+    let recorded = balance.balance_in(ETH).amount;
     let chain = Amount::new(recorded.units() + more);
     let address = Some(crate::commands::eth_address());
     let block = block(9);

@@ -106,7 +106,7 @@ fn check_reserved_once(ActiveWallet { network, funds, .. }: &ActiveWallet) {
         }
         Funds::Balance(balance) => {
             for asset in balance.assets() {
-                let balance_in = |(_, account): (_, &ChainAccount)| account.of(asset);
+                let balance_in = |(_, account): (_, &ChainAccount)| account.balance_in(asset);
                 let amounts = balance.addresses().map(balance_in).map(|held| held.amount.units());
                 assert_eq!(balance.total(asset).units(), amounts.sum::<u128>());
                 let free =

@@ -59,7 +59,7 @@ pub fn signer(n: u8) -> SignerId {
 
 /// The key of a person or a signer, derived from its id.
 pub fn key_of(id: Uuid) -> SigningKey {
-    SigningKey::from_bytes(&Digest::of(id.as_bytes()).0)
+    SigningKey::from_bytes(&Digest::sha256(id.as_bytes()).0)
 }
 
 pub fn public(key: &SigningKey) -> Bytes {
@@ -85,7 +85,7 @@ pub fn evidence(key: &SigningKey, text: &str) -> VoteEvidence {
 
 /// The key of witness `n`. [`signer`] `n` cosigns checkpoints with it.
 pub fn witness_key_of(n: u8) -> SigningKey {
-    SigningKey::from_bytes(&Digest::of(&[b'w', n]).0)
+    SigningKey::from_bytes(&Digest::sha256(&[b'w', n]).0)
 }
 
 /// The system clock, for tests with a real signer or command bus.

@@ -260,5 +260,5 @@ fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     else {
         unreachable!()
     };
-    assert_eq!((balance.of(ETH).amount.units(), balance.lowest_nonce()), (1_799_700, 1));
+    assert_eq!((balance.balance_in(ETH).amount.units(), balance.lowest_nonce()), (1_799_700, 1));
 }

@@ -110,7 +110,7 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
         let account = if asset.is_native() {
             AccountId(Uuid::from_u128(0x20_0000 + next))
         } else {
-            AccountId::of(client, asset)
+            AccountId::derive(client, asset)
         };
         ledger.write(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
         accounts.push(account);
@@ -478,7 +478,7 @@ fn a_proof_of_reserves_has_the_bookings_before_its_opening() {
     carry_out(&mut ledger, &sale("later", 7_000));
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut owed_to_buyer = BTreeMap::new();
-    let built = Claims::of(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
+    let built = Claims::from_state(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
         assert_eq!(tree.root().owed, MONEY);
         let (_, claim) = tree.proofs().find(|(client, _)| *client == BUYER.0).unwrap();
         owed_to_buyer.insert(asset, claim.amount);
@@ -519,7 +519,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     for (asset, payer, units) in [
         (LTC, LTC_ACCOUNT, 123_456_789),
         (ETH, ETH_ACCOUNT, 123_456_789_000_000_000),
-        (usdc, AccountId::of(CLIENT, usdc), 1_234_567_890),
+        (usdc, AccountId::derive(CLIENT, usdc), 1_234_567_890),
     ] {
         let accounts = open_accounts(&mut ledger, asset, 1_000);
         let (sellers, buyers) = accounts.split_at(500);

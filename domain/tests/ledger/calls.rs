@@ -63,7 +63,7 @@ fn call(n: u8, at: &str, function: &str, values: &[(&str, &str)]) -> Intent {
 }
 
 fn paying(amount: u128, intent: Intent) -> Intent {
-    let account = AccountId::of(CLIENT, usdc());
+    let account = AccountId::derive(CLIENT, usdc());
     Intent { account, asset: usdc(), amount: Amount::new(amount), ..intent }
 }
 
@@ -157,7 +157,7 @@ fn calls_are_booked_like_payments() {
     assert_eq!(funds.total(usdc()).units(), 600);
     assert_eq!(funds.total(ETH).units(), 1_800_000 - 4 * 400);
     assert_eq!(
-        ledger.state.accounts[&AccountId::of(CLIENT, usdc())].active().unwrap().total.units(),
+        ledger.state.accounts[&AccountId::derive(CLIENT, usdc())].active().unwrap().total.units(),
         600
     );
 }

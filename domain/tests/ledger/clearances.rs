@@ -415,7 +415,7 @@ fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit).unwrap();
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));
-    let other = DepositId::of(LTC.network(), &format!("{}:0", txid(10)));
+    let other = DepositId::derive(LTC.network(), &format!("{}:0", txid(10)));
     ledger.refused(
         Command::AnswerCheck(signed_by_server(
             &ledger,

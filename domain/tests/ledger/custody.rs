@@ -185,7 +185,7 @@ fn a_lost_balance_is_missing_until_it_returns() {
         else {
             unreachable!()
         };
-        let ether = balance.of(ETH);
+        let ether = balance.balance_in(ETH);
         (ether.amount.units(), ether.missing.units(), balance.lowest_nonce())
     };
     assert_eq!(balance(&ledger), (0, 3_400, 1));
@@ -230,7 +230,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     let place = DepositSeen::place_in(&coins.place, usdx);
     let token = DepositSeen { asset: usdx, amount: Amount::new(250), place, ..coins.clone() };
     let coins = DepositSeen { senders: Some([address("addr1sender")].into()), ..coins };
-    let deposits = [&token, &coins].map(|seen| DepositId::of(network, &seen.place));
+    let deposits = [&token, &coins].map(|seen| DepositId::derive(network, &seen.place));
     let path = AddressPath::deposit(0);
     let account = Some(account);
     let derived = AddressDerived { address: ltc_address(), path, account };

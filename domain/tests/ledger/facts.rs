@@ -27,7 +27,7 @@ fn resolved(n: u128, person: PersonId) -> Command {
 fn a_price_is_signed_by_the_policys_source() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(Command::QuotePrice(quoted(ledger.now, 9_100))).unwrap();
-    assert_eq!(ledger.state.prices.of(LTC).unwrap().minor_units, Amount::new(9_100));
+    assert_eq!(ledger.state.prices.get(LTC).unwrap().minor_units, Amount::new(9_100));
     let later = ledger.now.plus_seconds(1);
     let forged = Quoted { minor_units: Amount::new(1), ..quoted(later, 9_200) };
     ledger.refused(Command::QuotePrice(forged), ErrorCode::PriceInvalid);
@@ -124,7 +124,7 @@ fn a_deposit_within_a_difference_is_not_credited_again() {
 fn only_a_quorum_turns_a_difference_into_a_deposit() {
     let mut ledger = stopped_and_released();
     let place = format!("difference {}", DifferenceId(Uuid::from_u128(2)));
-    let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
     let before = claimed(&ledger);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     assert_eq!(claimed(&ledger), before - 5_000);

@@ -35,7 +35,7 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
 fn deposit(ledger: &mut TestLedger, height: u64) {
     let place = format!("{height:064x}");
     let hash = block(1).hash;
-    let deposit = DepositId::of(Network::ETHEREUM_DEV, &place);
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
     let block = BlockRef { height, hash };
     let seen = DepositSeen { place, block, ..seen(ETH_WALLET, 1, 1_400).1 };
     ledger.write(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -154,7 +154,7 @@ fn a_forgotten_deposit_is_not_credited_again() {
     // Nobody can tell whether this one was credited, too.
     let place = txid(9);
     let usual = seen(ETH_WALLET, 3, 600_000).1;
-    let deposit = DepositId::of(Network::ETHEREUM_DEV, place.as_str());
+    let deposit = DepositId::derive(Network::ETHEREUM_DEV, place.as_str());
     let late =
         Command::SeeDeposit { deposit, seen: DepositSeen { place: place.to_string(), ..usual } };
     ledger.refused(late, ErrorCode::DepositState);

@@ -65,7 +65,7 @@ fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
 }
 
 fn secret(n: u8) -> SigningKey {
-    SigningKey::from_slice(&Digest::of(&[n]).0).unwrap()
+    SigningKey::from_slice(&Digest::sha256(&[n]).0).unwrap()
 }
 
 fn point(n: u8) -> Bytes {
@@ -82,7 +82,7 @@ fn passkey(n: u8) -> ApprovalKey {
 }
 
 fn sha256(bytes: &[u8]) -> [u8; 32] {
-    Digest::of(bytes).0
+    Digest::sha256(bytes).0
 }
 
 /// What passkey `n` signs for a text, on a page of `origin`.

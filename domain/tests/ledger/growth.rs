@@ -34,7 +34,7 @@ const KINDS: [Kind; 8] = [
     }),
     ("a deposit", 600, |_, n| {
         let place = format!("{n:064x}:0");
-        let deposit = DepositId::of(Network::LITECOIN_REGTEST, &place);
+        let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &place);
         let seen = DepositSeen { place, ..seen(LTC_WALLET, 1, 1).1 };
         vec![Command::SeeDeposit { deposit, seen }]
     }),

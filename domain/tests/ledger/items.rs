@@ -52,15 +52,15 @@ fn admit(ledger: &mut TestLedger, group: &str) {
 }
 
 fn open(ledger: &mut TestLedger, asset: Asset) {
-    let account = AccountId::of(CLIENT, asset);
+    let account = AccountId::derive(CLIENT, asset);
     ledger.execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
 }
 
 fn see(n: u8, asset: Asset) -> Command {
     let (_, usual) = seen(ETH_WALLET, n, 1);
-    let account = AccountId::of(CLIENT, asset);
+    let account = AccountId::derive(CLIENT, asset);
     let seen = DepositSeen { account, asset, place: format!("{}#7", txid(n)), ..usual };
-    Command::SeeDeposit { deposit: DepositId::of(asset.network(), &seen.place), seen }
+    Command::SeeDeposit { deposit: DepositId::derive(asset.network(), &seen.place), seen }
 }
 
 /// The client has this item.
@@ -74,14 +74,14 @@ fn receive(ledger: &mut TestLedger, n: u8, asset: Asset) {
 }
 
 fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
-    let account = AccountId::of(CLIENT, asset);
+    let account = AccountId::derive(CLIENT, asset);
     let intent = Intent { account, asset, ..intent(n, ETH_WALLET, 1) };
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
 }
 
 fn total(ledger: &TestLedger, asset: Asset) -> u128 {
-    ledger.state.accounts[&AccountId::of(CLIENT, asset)].active().unwrap().total.units()
+    ledger.state.accounts[&AccountId::derive(CLIENT, asset)].active().unwrap().total.units()
 }
 
 /// Anybody can make thousands of them and send them all in one transaction.
@@ -101,7 +101,7 @@ fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
 #[test]
 fn nobody_has_an_account_in_a_whole_collection() {
     let mut ledger = admitting();
-    let account = AccountId::of(CLIENT, collection());
+    let account = AccountId::derive(CLIENT, collection());
     let asset = collection();
     let open = Command::OpenAccount { account, client: CLIENT, asset, person: MAKER };
     ledger.refused(open, ErrorCode::TokenUnknown);

@@ -27,7 +27,7 @@ fn rename(labelled: LabelTarget, text: &str) -> Subject {
 }
 
 fn label_of(ledger: &TestLedger, labelled: LabelTarget) -> Option<String> {
-    ledger.state.labels.of(labelled).map(ToString::to_string)
+    ledger.state.labels.get(labelled).map(ToString::to_string)
 }
 
 /// A wallet whose label a quorum has changed.

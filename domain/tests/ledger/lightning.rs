@@ -175,7 +175,7 @@ fn arrive(
     if n == NEVER_FINAL {
         seen.block.height = u64::MAX;
     }
-    let deposit = DepositId::of(ledger.state.network_of(wallet).unwrap(), &seen.place);
+    let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen })?;
     Ok(deposit)
 }
@@ -321,7 +321,7 @@ pub(crate) fn run(steps: Vec<Step>) {
                 arrive(&mut ledger, n, PAYER_IN_NODE, amount).map(drop)
             }
             Step::RevertDeposit(n) => {
-                let deposit = DepositId::of(LIGHTNING, txid(n).as_str());
+                let deposit = DepositId::derive(LIGHTNING, txid(n).as_str());
                 ledger.execute(Command::ReorganiseDeposit { deposit }).map(drop)
             }
             Step::Withdraw(n, amount) => {

@@ -145,7 +145,7 @@ fn agreed_facts(ledger: &TestLedger) -> Vec<ChainFact> {
 
 /// Records a deposit, and returns its id.
 fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
-    let deposit = DepositId::of(seen.asset.network(), &seen.place);
+    let deposit = DepositId::derive(seen.asset.network(), &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     deposit
 }
@@ -733,7 +733,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let asset = cardano_token();
     let coins = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
     let place = DepositSeen::place_in(&coins.place, asset);
-    let account = AccountId::of(CLIENT, asset);
+    let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..coins.clone() });
     let coins_deposit = see(&mut ledger, coins);
     agree(&mut ledger, ChainFact::Deposit(coins_deposit), &[FIRST, SECOND]);

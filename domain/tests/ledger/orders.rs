@@ -30,14 +30,14 @@ fn with_reference(intent: Intent, text: &str, day: Date) -> Intent {
 
 /// Today's order `payout-1`, in LTC.
 fn order(ledger: &TestLedger) -> Intent {
-    with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::of(ledger.now))
+    with_reference(intent(1, LTC_WALLET, 1_000), "payout-1", Date::from_timestamp(ledger.now))
 }
 
 /// Today's order `n`, for 1 000 of the client's ether, to an address that no other order has.
 pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
     let payout = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
-    with_reference(payout, &format!("payout-{n}"), Date::of(ledger.now))
+    with_reference(payout, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
 }
 
 /// The request whose proposal is [`transfer_proposal`] `n`.
@@ -182,7 +182,7 @@ fn another_account_or_day_can_have_the_same_reference() {
     let mut ledger = TestLedger::funded();
     let now = ledger.now;
     let ordered_in = |days: u64, wallet| {
-        let day = Date::of(now.plus_seconds(days * DAY_S));
+        let day = Date::from_timestamp(now.plus_seconds(days * DAY_S));
         with_reference(intent(1, wallet, 1_000), "payout-1", day)
     };
     for (n, days, wallet) in [(1, 0, LTC_WALLET), (2, 0, ETH_WALLET), (3, 1, LTC_WALLET)] {

@@ -344,7 +344,7 @@ pub(crate) fn check_money(ledger: &TestLedger) {
             }
             Funds::Balance(balance) => {
                 assert!(balance.reserved.keys().all(is_under_way), "a reservation is left over");
-                let balances = balance.addresses().map(|(_, account)| account.of(asset));
+                let balances = balance.addresses().map(|(_, account)| account.balance_in(asset));
                 balances.map(|held| signed(held.amount) - signed(held.missing)).sum()
             }
         };
@@ -389,11 +389,11 @@ fn counted_before_and_after(history: &[RecordedEntry]) -> (Claims, Claims) {
     let opened = ReservesEvent::from(Opened { epoch: 1, proposal: None });
     let time = state.time;
     state.apply(Stream::Reserves, &opened.into(), time).unwrap();
-    let counted = Claims::of(&state);
+    let counted = Claims::from_state(&state);
     for recorded in after {
         state.evolve(recorded).unwrap();
     }
-    (counted, Claims::of(&state))
+    (counted, Claims::from_state(&state))
 }
 
 proptest! {

@@ -52,7 +52,7 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
 fn a_restored_reservation_cannot_take_a_free_utxo() {
     let mut ledger = book_with_spent_change();
     let seen = DepositSeen { place: change().to_string(), ..seen(LTC_WALLET, 9, 5_000).1 };
-    let deposit = DepositId::of(Network::LITECOIN_REGTEST, &seen.place);
+    let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.refused(undo(2), ErrorCode::WalletReserved);

@@ -42,7 +42,7 @@ fn open(ledger: &mut TestLedger, n: u128) {
 fn trees(ledger: &TestLedger) -> Committed {
     let facts = ledger.state.reserves.facts(100, Digest::ZERO, ledger.now).unwrap();
     let mut trees = BTreeMap::new();
-    let built = Claims::of(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
+    let built = Claims::from_state(&ledger.state).build(&facts, &[7; 32], |asset, tree| {
         let root = tree.root();
         assert_eq!(Amount::new(root.owed), epoch(ledger).owed[&asset]);
         trees.insert(asset, Tree { depth: root.depth, root: root.root });
@@ -130,7 +130,7 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
     let mut ledger = TestLedger::with_officers();
     open(&mut ledger, 1);
     let before = epoch(&ledger).clone();
-    let claims = Claims::of(&ledger.state);
+    let claims = Claims::from_state(&ledger.state);
     // Payments go on meanwhile, also while the server copies the claims.
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
@@ -312,7 +312,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     let money = Amount::new(MONEY);
     let unproven = Total { owed: money, held: Amount::ZERO, unproven: money };
     assert_eq!(sealed.totals[&ETH], unproven, "nobody has shown that it can be spent");
-    assert_eq!(sealed.reserves, Digest::of(&manifest));
+    assert_eq!(sealed.reserves, Digest::sha256(&manifest));
     assert_eq!(sealed.root, epoch_root(liabilities_root(&assets), sealed.reserves));
     let root = sealed.root;
     ledger.refused(seal(1, 1), ErrorCode::ReservesState);
@@ -328,7 +328,7 @@ fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
     let manifest = String::from_utf8(epoch(&ledger).manifest()).unwrap();
     let Proven { signature, .. } = proven(&ledger, LTC_WALLET);
     assert!(!manifest.contains(&signature), "{manifest}");
-    assert!(manifest.contains(&Digest::of(signature.as_bytes()).to_string()), "{manifest}");
+    assert!(manifest.contains(&Digest::sha256(signature.as_bytes()).to_string()), "{manifest}");
 }
 
 /// The published entry is next to the seal in the log, so its receipt contains the seal's hash.

@@ -83,7 +83,7 @@ fn ready() -> TestLedger {
     ledger.execute(Command::DeriveAddress { wallet: LTC_WALLET, derived }).unwrap();
     let (_, usual) = seen(LTC_WALLET, 9, 50_000);
     let seen = strongroom_domain::deposit::DepositSeen { account: BYSTANDER, address: at, ..usual };
-    let deposit = strongroom_domain::DepositId::of(Network::LITECOIN_REGTEST, &seen.place);
+    let deposit = strongroom_domain::DepositId::derive(Network::LITECOIN_REGTEST, &seen.place);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger
@@ -97,7 +97,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
             let sum = coins.free.values().map(|coin| coin.amount.units()).sum();
             (coins.free.keys().cloned().collect(), Amount::new(sum))
         }
-        Funds::Balance(balance) => (Vec::new(), balance.of(ETH).free()),
+        Funds::Balance(balance) => (Vec::new(), balance.balance_in(ETH).free()),
     };
     let approved = holding.rotation.clone();
     let rotation = approved.as_ref().map_or(rotation(wallet), |approved| approved.rotation);
@@ -199,7 +199,7 @@ fn funds(ledger: &TestLedger, wallet: WalletId) -> i128 {
             let reserved = coins.reserved.values().flat_map(|mine| mine.values());
             coins.free.values().chain(reserved).map(|coin| coin.amount.units()).sum()
         }
-        Funds::Balance(balance) => balance.of(ETH).amount.units(),
+        Funds::Balance(balance) => balance.balance_in(ETH).amount.units(),
     };
     i128::try_from(amount).unwrap()
 }
@@ -503,8 +503,8 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);
     let place = format!("{}#3", signed.transaction);
-    let deposit = strongroom_domain::DepositId::of(Network::ETHEREUM_DEV, &place);
-    let account = AccountId::of(CLIENT, tokens::usdc());
+    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &place);
+    let account = AccountId::derive(CLIENT, tokens::usdc());
     let wallet = NEW_ETH;
     let address = to_eth();
     let asset = tokens::usdc();
@@ -528,7 +528,7 @@ fn a_sweep_is_nobodys_deposit() {
         place: signed.transaction.to_string(),
         ..usual
     };
-    let deposit = strongroom_domain::DepositId::of(Network::ETHEREUM_DEV, &seen.place);
+    let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &seen.place);
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalMove);
 }
 

@@ -18,7 +18,7 @@ fn a_snapshot_gives_the_replayed_state_after_every_entry() {
             let written = serde_json::to_vec(&replayed).unwrap();
             let read: State = serde_json::from_slice(&written).unwrap();
             assert!(read == replayed, "not the same after {recorded:?}");
-            assert_eq!(read.digest().unwrap(), Digest::of(&written));
+            assert_eq!(read.digest().unwrap(), Digest::sha256(&written));
         }
     }
 }

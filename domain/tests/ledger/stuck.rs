@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 /// The transaction id of attempt `attempt` of transfer `n`.
 pub(crate) fn transaction_id(n: u8, attempt: u32) -> String {
-    Digest::of(&[n, u8::try_from(attempt).unwrap()]).to_string()
+    Digest::sha256(&[n, u8::try_from(attempt).unwrap()]).to_string()
 }
 
 fn wallet_of(ledger: &TestLedger, n: u8) -> WalletId {
@@ -554,7 +554,7 @@ fn the_institution_pays_a_higher_fee_after_a_reorganisation() {
     ledger.execute(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
-    assert_eq!(balance(&ledger).of(ETH).amount, Amount::new(1_800_000 - 1_600));
+    assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
 
 /// The higher amount is that of another attempt.
@@ -691,7 +691,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     ledger.execute(cancelled(1, 2, 4_500, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
-    assert_eq!(balance(&ledger).of(ETH).amount, Amount::new(1_800_000 - 4_500));
+    assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 4_500));
 }
 
 #[test]

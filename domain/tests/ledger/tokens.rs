@@ -35,7 +35,7 @@ pub(crate) fn usdc() -> Asset {
 
 /// The client's account in the token.
 fn claim() -> AccountId {
-    AccountId::of(CLIENT, usdc())
+    AccountId::derive(CLIENT, usdc())
 }
 
 fn admitting() -> TestLedger {
@@ -69,7 +69,7 @@ fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (_, usual) = seen(ETH_WALLET, n, amount);
     let seen =
         DepositSeen { account: claim(), asset: usdc(), place: format!("{}#7", txid(n)), ..usual };
-    (DepositId::of(ETH.network(), &seen.place), seen)
+    (DepositId::derive(ETH.network(), &seen.place), seen)
 }
 
 pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {

@@ -151,7 +151,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
     crate::tokens::admit(&mut ledger, "treasury");
     let (deposit, native) = seen(ETH_WALLET, 9, 5_000);
     let asset = crate::tokens::usdc();
-    let account = AccountId::of(CLIENT, asset);
+    let account = AccountId::derive(CLIENT, asset);
     let token = strongroom_domain::deposit::DepositSeen { account, asset, ..native.clone() };
     let ask_to_hold = |ledger: &mut TestLedger, n, seen| {
         ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -196,7 +196,7 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
         ledger.clone().refused(ask_by_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
     }
     let counterparties = &ledger.state.counterparties;
-    assert_eq!(counterparties.of_key(&right.tls_key, ledger.now), Some(&right));
+    assert_eq!(counterparties.by_tls_key(&right.tls_key, ledger.now), Some(&right));
     assert_eq!(counterparties.at_host(&right.host, right.review_by), None, "its review is overdue");
 }
 

@@ -81,7 +81,7 @@ fn coins(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
 
 /// A deposit of tokens at the client's address.
 fn usdc(ledger: &mut TestLedger, n: u8, amount: u128) -> DepositId {
-    let account = AccountId::of(CLIENT, tokens::usdc());
+    let account = AccountId::derive(CLIENT, tokens::usdc());
     receive(ledger, n, account, tokens::usdc(), amount)
 }
 
@@ -166,7 +166,7 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, collected);
     assert_eq!(free(&ledger), 149_500);
-    assert!(at(&ledger, CLIENT_AT).of(ETH).amount.is_zero());
+    assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     // Only the gas account pays, and the books balance without an entry for the move.
     assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
@@ -188,12 +188,12 @@ fn a_token_gets_gas_once_for_each_deposit() {
         ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
     }
     carry_out(&mut ledger, 1, first.clone());
-    assert_eq!(at(&ledger, CLIENT_AT).of(ETH).free(), Amount::new(500));
+    assert_eq!(at(&ledger, CLIENT_AT).balance_in(ETH).free(), Amount::new(500));
     ledger.refused(Command::RequestMove(first), ErrorCode::InternalMove);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
-    assert_eq!(at(&ledger, AddressPath::OWN).of(tokens::usdc()).free(), Amount::new(1_000));
-    assert!(at(&ledger, CLIENT_AT).of(ETH).amount.is_zero());
+    assert_eq!(at(&ledger, AddressPath::OWN).balance_in(tokens::usdc()).free(), Amount::new(1_000));
+    assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     assert_eq!(total(&ledger, tokens::GAS), 99_000);
     // The next deposit gets its own gas, on the next day, because today's budget is used up.
     ledger.wait(86_400);
@@ -214,7 +214,7 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     ledger.execute(Command::SettleTransfer { transfer }).unwrap();
     let place = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
-    let deposit = DepositId::of(ETH.network(), place.as_str());
+    let deposit = DepositId::derive(ETH.network(), place.as_str());
     let seen = DepositSeen {
         wallet: WALLET,
         address: clients(),
@@ -357,7 +357,7 @@ fn a_deposit_and_its_move_can_both_be_reorganised() {
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, collected);
     let balances = |ledger: &TestLedger| {
-        let [own, clients] = [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).of(ETH));
+        let [own, clients] = [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
         (own.amount.units(), clients.amount.units(), clients.missing.units())
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));

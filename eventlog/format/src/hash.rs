@@ -25,7 +25,7 @@ impl Digest {
     /// `prev` of the first entry.
     pub const ZERO: Self = Self([0; 32]);
 
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn sha256(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 

@@ -72,7 +72,7 @@ fn head(size: usize) -> TreeHead {
 }
 
 fn tiles() -> Tiles {
-    [(Tile::of(0, 0, 5).unwrap(), leaves())].into_iter().collect()
+    [(Tile::in_tree(0, 0, 5).unwrap(), leaves())].into_iter().collect()
 }
 
 fn golden_note() -> Note {

@@ -375,7 +375,7 @@ mod tests {
         let idempotency = Idempotency {
             caller: "tester".to_owned(),
             key: key.to_owned(),
-            request_sha256: Digest::of(key.as_bytes()),
+            request_sha256: Digest::sha256(key.as_bytes()),
             outcome: key.as_bytes().to_vec(),
         };
         Append { idempotency: Some(idempotency), ..append }

@@ -186,7 +186,7 @@ pub struct RawOutcome {
 }
 
 impl RawOutcome {
-    pub fn of(caller: String, key: String, stored: StoredOutcome) -> Self {
+    pub fn from_stored(caller: String, key: String, stored: StoredOutcome) -> Self {
         let StoredOutcome { request_sha256, outcome, position } = stored;
         Self { idempotency: Idempotency { caller, key, request_sha256, outcome }, position }
     }

@@ -72,7 +72,7 @@ fn head_of(size: u64, tiles: &Tiles) -> Result<TreeHead, ReadError> {
 }
 
 fn leaf_tile(index: u64, size: u64) -> Result<Tile, ReadError> {
-    Tile::of(0, index / u64::from(TILE_WIDTH), size)
+    Tile::in_tree(0, index / u64::from(TILE_WIDTH), size)
         .ok_or_else(|| damaged(size, "a leaf has no tile"))
 }
 

@@ -65,7 +65,7 @@ impl Tree {
             );
             return Err(damaged(head.size, &reason));
         }
-        let pending = match Tile::of(0, head.size / u64::from(TILE_WIDTH), head.size) {
+        let pending = match Tile::in_tree(0, head.size / u64::from(TILE_WIDTH), head.size) {
             Some(tile) => tiles.hashes(tile).unwrap_or_default().to_vec(),
             None => Vec::new(),
         };
@@ -120,12 +120,12 @@ pub enum TileSource {
 impl TileSource {
     /// Finds out where `tile` is stored in a log with `durable` entries. Refuses a tile that
     /// reaches beyond them.
-    pub fn of(tile: Tile, durable: Position) -> Result<Self, ReadError> {
+    pub fn for_tile(tile: Tile, durable: Position) -> Result<Self, ReadError> {
         let size = durable.get();
         let beyond = || ReadError::Unavailable {
             reason: format!("tile {tile} reaches beyond the log, which has {size} entries"),
         };
-        let widest = Tile::of(tile.level, tile.index, size).ok_or_else(beyond)?;
+        let widest = Tile::in_tree(tile.level, tile.index, size).ok_or_else(beyond)?;
         if tile.width == 0 || tile.width > widest.width {
             return Err(beyond());
         }
@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn a_tile_beyond_the_log_is_refused_and_never_cut_short() {
         let durable = Position::new(300).unwrap();
-        let source = |level, index, width| TileSource::of(Tile { level, index, width }, durable);
+        let source = |level, index, width| TileSource::for_tile(Tile { level, index, width }, durable);
         assert_eq!(source(0, 0, 256), Ok(TileSource::LeafTile { index: 0, width: 256 }));
         assert_eq!(source(0, 0, 7), Ok(TileSource::LeafTile { index: 0, width: 7 }));
         let first = Position::new(257).unwrap();

@@ -122,7 +122,7 @@ fn keyed(append: Append, key: &str, body: &[u8], outcome: &[u8]) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),
         key: key.to_owned(),
-        request_sha256: Digest::of(body),
+        request_sha256: Digest::sha256(body),
         outcome: outcome.to_vec(),
     };
     Append { idempotency: Some(idempotency), ..append }

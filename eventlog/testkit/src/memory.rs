@@ -106,7 +106,7 @@ impl Contents {
     fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, ReadError> {
         let size = u64::try_from(self.entries.len()).unwrap_or(u64::MAX);
         let durable = Position::new(size).unwrap_or(Position::START);
-        let hashes = match TileSource::of(tile, durable)? {
+        let hashes = match TileSource::for_tile(tile, durable)? {
             TileSource::LeafTile { index, width } => {
                 let entries = self.entries.iter().skip(usize::try_from(index * 256).unwrap());
                 entries.take(width).map(|pair| leaf_hash(&pair.entry)).collect()
@@ -202,7 +202,7 @@ impl RawLog for MemoryLog {
                     after == Position::START || stored.position > Some(after)
                 });
             let outcomes = outcomes.map(|((caller, key), stored)| {
-                RawOutcome::of(caller.clone(), key.clone(), stored.clone())
+                RawOutcome::from_stored(caller.clone(), key.clone(), stored.clone())
             });
             outcomes.collect()
         });

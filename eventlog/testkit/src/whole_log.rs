@@ -32,7 +32,7 @@ pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
     let size = head.position.get();
     for (level, hashes) in (0..).zip(&levels) {
         for (index, expected) in (0..).zip(hashes.chunks(256)) {
-            let tile = Tile::of(level, index, size).unwrap();
+            let tile = Tile::in_tree(level, index, size).unwrap();
             if log.tiles(&[tile]).await? != [expected] {
                 return Err(damaged(format!("its tree: tile {tile} doesn't match the entries")));
             }

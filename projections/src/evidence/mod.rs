@@ -211,7 +211,7 @@ fn run_control(
     let mut hashed: Vec<_> = positions
         .iter()
         .map(|position| {
-            (Digest::of(format!("{seed}/{}/{position}", control.id).as_bytes()), *position)
+            (Digest::sha256(format!("{seed}/{}/{position}", control.id).as_bytes()), *position)
         })
         .collect();
     hashed.sort_unstable();
@@ -239,7 +239,7 @@ impl EvidenceReport {
         fs::create_dir(folder)?;
         fs::write(folder.join("report.json"), &json)?;
         fs::write(folder.join("report.html"), page)?;
-        Ok(Digest::of(json.as_bytes()))
+        Ok(Digest::sha256(json.as_bytes()))
     }
 }
 

@@ -111,14 +111,14 @@ fn place_hold(
     amount: Amount,
 ) -> Result<(), FoldError> {
     let hold = json!({ "account": account, "transaction": transaction, "amount": amount });
-    rows.of_report(&HOLDS).insert(hold)?;
+    rows.for_projection(&HOLDS).insert(hold)?;
     change_account(rows, account, |row| {
         row.change_amount(&["pending"], |pending| pending.checked_add(amount))
     })
 }
 
 fn end_hold(rows: &Rows<'_>, account: AccountId, transaction: TransferId) -> Result<(), FoldError> {
-    let holds = rows.of_report(&HOLDS);
+    let holds = rows.for_projection(&HOLDS);
     let hold = holds.take(&[&account, &transaction])?;
     let hold = hold.ok_or_else(|| holds.missing(&[&account, &transaction]))?;
     change_account(rows, account, |row| {

@@ -227,7 +227,7 @@ fn fold_backup(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
                 "threshold": backup.threshold, "officers": backup.officers,
                 "taken_at": backup.taken_at,
             });
-            rows.of_report(&KEY_BACKUP_HISTORY).insert(row.clone())?;
+            rows.for_projection(&KEY_BACKUP_HISTORY).insert(row.clone())?;
             rows.insert(row)
         }
         (Stream::Key(id), Event::Key(E::RecoveryDrilled(drill))) => {

@@ -76,7 +76,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     } else {
         return Ok(());
     };
-    let account = rows.of_report(&ACCOUNTS).get(&[&id])?;
+    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
     let overflow = || FoldError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
     let row = json!({
@@ -111,7 +111,7 @@ fn cause_columns(
 }
 
 fn transfer_columns(rows: &Rows<'_>, id: TransferId, purpose: Purpose) -> Result<Value, FoldError> {
-    let transfer = rows.of_report(&TRANSFERS).get(&[&id])?;
+    let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
     Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
 }
 

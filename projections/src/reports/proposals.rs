@@ -175,7 +175,7 @@ fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldErro
     }
     let Subject::Transfer(proposed) = subject else { return Ok(json!({})) };
     let id = proposed.intent.transfer;
-    let transfer = rows.of_report(&TRANSFERS).get(&[&id])?;
+    let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
     let copied = [
         "transaction",
         "client",
@@ -207,7 +207,7 @@ fn booking_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> 
     let overflow = || FoldError::Misfit("a booking moves more than 2^128 base units".to_owned());
     let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
     for (id, amount) in &booking.from {
-        let account = rows.of_report(&ACCOUNTS).get(&[id])?;
+        let account = rows.for_projection(&ACCOUNTS).get(&[id])?;
         let sum = sums.entry(account.text("asset").to_owned()).or_default();
         *sum = sum.checked_add(*amount).ok_or_else(overflow)?;
     }

@@ -31,7 +31,7 @@ async fn a_changed_column_or_fold_needs_a_new_format() {
     let (_, projections, _directory) = request().await;
     let content = projections.view(|view| Ok(content(view))).unwrap();
     let format = format!("format {FORMAT}\n");
-    let now = format!("{format}{}\n", Digest::of(content.as_bytes()));
+    let now = format!("{format}{}\n", Digest::sha256(content.as_bytes()));
     let golden = fs::read_to_string(GOLDEN).unwrap_or_default();
     if golden == now {
         return;

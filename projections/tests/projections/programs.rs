@@ -9,9 +9,9 @@ use strongroom_projections::SIGNERS;
 #[tokio::test]
 async fn a_signers_program_has_the_name_that_the_quorum_gave() {
     let mut ledger = four_transfers();
-    let release = Digest::of(b"the release");
+    let release = Digest::sha256(b"the release");
     ledger.report_build(1, SignerBuild { program: release, hsm: None }, None);
-    ledger.report_build(2, SignerBuild { program: Digest::of(b"another"), hsm: None }, None);
+    ledger.report_build(2, SignerBuild { program: Digest::sha256(b"another"), hsm: None }, None);
     let programs = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
     let subject = Subject::People(PeopleChange::ChangePrograms { programs });
     ledger.pass_proposal(subject);

@@ -245,7 +245,7 @@ async fn a_list_can_be_of_some_clients_only() {
     let (_, projections, _directory) = request().await;
     let count_rows = |clients: &BTreeSet<ClientId>| {
         [&ACCOUNTS, &TRANSFERS, &DEPOSITS, &WALLETS].map(|report: &'static Projection| {
-            let filter = Filter::default().of_clients(Some(clients.clone()));
+            let filter = Filter::default().for_clients(Some(clients.clone()));
             rows(&projections, report, filter).len()
         })
     };
@@ -352,9 +352,9 @@ async fn lists_are_narrowed_by_a_search_or_by_days() {
     assert_eq!(count(&PROPOSALS, search(&transfer(2).to_string())), 1);
     let of_client = search(&CLIENT.to_string());
     assert_eq!(count(&DEPOSITS, of_client.clone()), 4);
-    assert_eq!(count(&DEPOSITS, of_client.of_clients(Some(BTreeSet::new()))), 0);
-    let today = Some(Date::of(ledger.now));
-    let tomorrow = Some(Date::of(ledger.now.plus_seconds(86_400)));
+    assert_eq!(count(&DEPOSITS, of_client.for_clients(Some(BTreeSet::new()))), 0);
+    let today = Some(Date::from_timestamp(ledger.now));
+    let tomorrow = Some(Date::from_timestamp(ledger.now.plus_seconds(86_400)));
     assert_eq!(count(&TRANSFERS, Filter { until: today, ..Filter::default() }), 4);
     assert_eq!(count(&TRANSFERS, Filter { since: tomorrow, ..Filter::default() }), 0);
 }

@@ -122,7 +122,7 @@ async fn a_client_sees_only_their_own_part_of_a_booking() {
     let (projections, _directory) = read_model(&ledger).await;
     let booking = Filter::equals("proposal", proposal);
     assert_eq!(rows(&projections, &POSTINGS, booking.clone()).len(), 2);
-    let own = booking.of_clients(Some([CLIENT].into()));
+    let own = booking.for_clients(Some([CLIENT].into()));
     let lines = rows(&projections, &POSTINGS, own.clone());
     let [line] = lines.as_slice() else { panic!("{lines:?}") };
     assert_eq!((line.get("account"), line.text("reference")), (&json!(LTC.account()), "trades"));

@@ -99,7 +99,7 @@ fn commit(
     };
     let pedersen = PedersenGens::default();
     let claims = tree.proofs().map(|(client, claim)| {
-        let opening = Opening::of_claim(client, &claim);
+        let opening = Opening::from_claim(client, &claim);
         (opening.commit(&pedersen), opening)
     });
     let mut claims: Vec<(Halves, Opening)> = claims.collect();
@@ -134,7 +134,7 @@ impl Opening {
     }
 
     /// Needs only the data in a client's file, so that the client can compute the same commitment.
-    pub(crate) fn of_claim(client: Uuid, claim: &Claim) -> Self {
+    pub(crate) fn from_claim(client: Uuid, claim: &Claim) -> Self {
         Self::new(claim.amount, claim.key.as_bytes(), client.as_bytes())
     }
 

@@ -117,7 +117,7 @@ impl Commitments {
 
     /// The SHA-256 of the file, which the log contains.
     pub fn digest(&self) -> Digest {
-        Digest::of(&self.encode())
+        Digest::sha256(&self.encode())
     }
 
     /// Checks that wallets hold what clients are owed. `ranges` are the lines of `ranges.txt`.
@@ -173,7 +173,7 @@ impl Commitments {
             if !assets.insert(&claim.asset) {
                 return Err(HiddenError::Twice(claim.asset.clone()));
             }
-            let halves = Opening::of_claim(header.client, claim).commit(&PedersenGens::default());
+            let halves = Opening::from_claim(header.client, claim).commit(&PedersenGens::default());
             let asset = self.assets.iter().find(|asset| asset.asset == claim.asset);
             let Some(asset) = asset.filter(|asset| asset.claims.contains(&halves)) else {
                 return Err(HiddenError::NotIncluded(claim.asset.clone()));

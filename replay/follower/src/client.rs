@@ -143,7 +143,7 @@ impl Client {
         let body = command.map(|(_, body)| body.to_string());
         let mut headers = HeaderMap::new();
         if let (Some((idempotency_key, _)), Some(body)) = (command, &body) {
-            let digest = STANDARD.encode(Digest::of(body.as_bytes()).as_bytes());
+            let digest = STANDARD.encode(Digest::sha256(body.as_bytes()).as_bytes());
             insert(&mut headers, "content-type", "application/json")?;
             insert(&mut headers, "content-digest", &format!("sha-256=:{digest}:"))?;
             insert(&mut headers, "idempotency-key", idempotency_key)?;

@@ -166,7 +166,7 @@ impl<K: CopyStorage> Follower<K> {
 
     /// Verifies the next entry.
     fn add(&mut self, RawEntry { entry, payload }: RawEntry) -> Result<(), Finding> {
-        let malformed = |error: &dyn ToString| Finding::of(Fault::Malformed, error.to_string());
+        let malformed = |error: &dyn ToString| Finding::from_fault(Fault::Malformed, error.to_string());
         let head = self.head();
         let leaf = leaf_hash(&entry);
         let parsed = EntryRef::parse(&entry).map_err(|error| malformed(&error))?;
@@ -206,7 +206,7 @@ impl<K: CopyStorage> Follower<K> {
     fn check_checkpoint(&mut self, text: &str) -> Result<(), Finding> {
         let bad = |error: &dyn ToString| {
             let message = format!("the checkpoint doesn't count: {}", error.to_string());
-            Finding::of(Fault::BadCheckpoint, message)
+            Finding::from_fault(Fault::BadCheckpoint, message)
         };
         let note: Note = text.parse().map_err(|error: NoteError| bad(&error))?;
         let policy = self

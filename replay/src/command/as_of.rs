@@ -52,10 +52,10 @@ impl AsOf {
         match (self.moment, state.head.position.get()) {
             (Moment::Position(wanted), last) if wanted > last => {
                 let message = format!("the log ends at entry {last}, so it has no entry {wanted}");
-                return Err(Finding::of(Fault::NotThere, message));
+                return Err(Finding::from_fault(Fault::NotThere, message));
             }
             (Moment::Time(time), 0) => {
-                return Err(Finding::of(Fault::NotThere, format!("the log begins after {time}")));
+                return Err(Finding::from_fault(Fault::NotThere, format!("the log begins after {time}")));
             }
             _ => {}
         }

@@ -56,7 +56,7 @@ struct DifferingEntry {
 }
 
 impl DifferingEntry {
-    fn of(pair: &RawEntry) -> Self {
+    fn from_entry(pair: &RawEntry) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Self {
             leaf: leaf_hash(&pair.entry),
@@ -92,11 +92,11 @@ impl DiffLogs {
             let next = |source: &mut Source, name: &str| match source.read() {
                 Ok(raw) => Ok(raw.map(|raw| raw.pair)),
                 Err(error) => {
-                    Err(Finding::of(error.fault, format!("{name}: {error}")).after(entries))
+                    Err(Finding::from_fault(error.fault, format!("{name}: {error}")).after(entries))
                 }
             };
             let prefix =
-                |shorter, pair| Diff::Prefix { shorter, entries, next: DifferingEntry::of(&pair) };
+                |shorter, pair| Diff::Prefix { shorter, entries, next: DifferingEntry::from_entry(&pair) };
             match (next(&mut log_a, "the first log")?, next(&mut log_b, "the second log")?) {
                 (None, None) => return Ok(Diff::Equal { entries, leaf }),
                 (None, Some(pair)) => return Ok(prefix("a", pair)),
@@ -109,8 +109,8 @@ impl DiffLogs {
                         position: entries.saturating_add(1),
                         payload_only: pair_a.entry == pair_b.entry,
                         shared: leaf,
-                        a: DifferingEntry::of(&pair_a),
-                        b: DifferingEntry::of(&pair_b),
+                        a: DifferingEntry::from_entry(&pair_a),
+                        b: DifferingEntry::from_entry(&pair_b),
                     });
                 }
             }

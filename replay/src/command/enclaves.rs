@@ -27,7 +27,7 @@ impl Enclaves {
         let checks = enclaves(&collateral, self.log.place.open()?, self.log.pins.expected()?)?;
         let proofs = checks.iter().filter(|check| check.quote.is_some()).count();
         if proofs == 0 {
-            return Err(Finding::of(Fault::NotThere, "the log has no proof of an enclave"));
+            return Err(Finding::from_fault(Fault::NotThere, "the log has no proof of an enclave"));
         }
         let is_invalid =
             |check: &&EnclaveCheck| matches!(check.outcome, EnclaveOutcome::Invalid(_));

@@ -39,7 +39,7 @@ impl Records {
         })?;
         if let Some((record, _)) = records.iter().find(|(_, positions)| positions.is_empty()) {
             let message = format!("no entry of the log relies on the record {record}");
-            return Err(Finding::of(Fault::BadRecord, message));
+            return Err(Finding::from_fault(Fault::BadRecord, message));
         }
         output.print(&records, || {
             for (record, positions) in &records {
@@ -63,7 +63,7 @@ fn read_records(folder: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Findin
         let name = path.file_name().unwrap_or_default();
         if *name != *commitment.to_string() {
             let message = format!("{}: the record's commitment is {commitment}", path.display());
-            return Err(Finding::of(Fault::BadRecord, message));
+            return Err(Finding::from_fault(Fault::BadRecord, message));
         }
         records.insert(commitment, BTreeSet::new());
     }

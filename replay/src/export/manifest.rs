@@ -126,7 +126,7 @@ impl Manifest {
                 text(&origin),
                 text(&self.origin)
             );
-            return Err(Finding::of(Fault::BadManifest, message));
+            return Err(Finding::from_fault(Fault::BadManifest, message));
         }
         Ok(())
     }

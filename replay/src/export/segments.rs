@@ -51,7 +51,7 @@ impl Segments {
                 if self.entries == segment.last {
                     let message =
                         format!("segment {} should end, but has more entries", segment.file);
-                    return Err(Finding::of(Fault::Repeated, message));
+                    return Err(Finding::from_fault(Fault::Repeated, message));
                 }
                 self.entries = self.entries.saturating_add(1);
                 self.leaf = leaf_hash(&pair.entry);
@@ -69,13 +69,13 @@ impl Segments {
         let Segment { file, last, head, .. } = segment;
         if self.entries < *last {
             let message = format!("segment {file} ends, but the manifest says after entry {last}");
-            return Err(Finding::of(Fault::Truncated, message));
+            return Err(Finding::from_fault(Fault::Truncated, message));
         }
         self.check_hash(file, segment.sha256)?;
         if self.leaf != *head {
             let message =
                 format!("{file} ends with leaf {}, but the manifest says {head}", self.leaf);
-            return Err(Finding::of(Fault::BadManifest, message));
+            return Err(Finding::from_fault(Fault::BadManifest, message));
         }
         segment.parquet.as_ref().map_or(Ok(()), |table| self.check_hash(&table.file, table.sha256))
     }

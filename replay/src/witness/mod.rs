@@ -69,7 +69,7 @@ impl WitnessResponse {
 
 /// The name of a log's file in the witness's folder.
 fn file_name(origin: &str, extension: &str) -> String {
-    format!("{}.{extension}", Digest::of(origin.as_bytes()))
+    format!("{}.{extension}", Digest::sha256(origin.as_bytes()))
 }
 
 impl Witness {
@@ -153,7 +153,7 @@ impl Witness {
             .and_then(|()| std::fs::read_dir(&folder))
             .is_ok_and(|files| files.count() < EVIDENCE_LIMIT);
         if has_room {
-            let path = folder.join(format!("{}.request", Digest::of(body.as_bytes())));
+            let path = folder.join(format!("{}.request", Digest::sha256(body.as_bytes())));
             let _ = write_durably(&path, body.as_bytes(), IfExists::Keep);
         }
     }
@@ -161,7 +161,7 @@ impl Witness {
     /// Answers `GET <origin hash>/checkpoint` with the newest checkpoint that the witness cosigned.
     pub fn checkpoint(&self, hash: &str) -> WitnessResponse {
         let watched =
-            self.logs.iter().find(|(origin, _)| Digest::of(origin.as_bytes()).to_string() == hash);
+            self.logs.iter().find(|(origin, _)| Digest::sha256(origin.as_bytes()).to_string() == hash);
         let log = watched.and_then(|(_, log)| log.lock().ok());
         match log.and_then(|log| log.cosigned.clone()) {
             Some(note) => WitnessResponse::text(200, note),

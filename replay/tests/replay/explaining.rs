@@ -111,7 +111,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let buyer = ledger.open_for_another_client(1);
     let subject = Subject::Book(Booking {
         reference: "trades".to_owned().try_into().unwrap(),
-        ordered: Date::of(ledger.now),
+        ordered: Date::from_timestamp(ledger.now),
         from: [(LTC.account(), Amount::new(7))].into(),
         to: [(buyer, Amount::new(7))].into(),
     });

@@ -33,7 +33,7 @@ fn with_compliance_server() -> TestLedger {
 
 /// The compliance server reads a file of the institution's own list.
 fn import(ledger: &mut TestLedger, folder: &Path, file: &str, added: BTreeSet<Address>) {
-    let sha256 = Digest::of(file.as_bytes());
+    let sha256 = Digest::sha256(file.as_bytes());
     fs::write(folder.join(sha256.to_string()), file).unwrap();
     ledger.wait(1);
     let machine = SERVER;

@@ -88,8 +88,8 @@ fn deposit_tokens(ledger: &mut TestLedger) {
     policy.tokens.0.insert(usdc(), Token { id, decimals: 6, min_sweep, closed: false });
     ledger.pass_policy(policy);
     let place = format!("{}#7", Digest([3; 32]));
-    let deposit = DepositId::of(ETH.network, &place);
-    let account = AccountId::of(CLIENT, usdc());
+    let deposit = DepositId::derive(ETH.network, &place);
+    let account = AccountId::derive(CLIENT, usdc());
     let seen = DepositSeen { account, asset: usdc(), place, ..ledger.deposit_seen(ETH, 3, TOKENS) };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
@@ -137,7 +137,7 @@ fn signed(ledger: &TestLedger, ids: TestWallet) -> Proven {
     let epoch = open(ledger).number;
     let wallet = ids.wallet();
     let text = statement::reserve_proof(LOG, open(ledger), wallet).unwrap();
-    let sender = WalletContext::of(&ledger.state, wallet).unwrap().sender();
+    let sender = WalletContext::from_state(&ledger.state, wallet).unwrap().sender();
     let form = messages(ids.network).unwrap();
     let signature = sign_as_wallet(ids, &form.message(sender, &text).unwrap().sign);
     let signature = form.assemble_message(sender, &text, &signature).unwrap();

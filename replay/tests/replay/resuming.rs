@@ -55,7 +55,7 @@ async fn resumed() -> Resumed {
 
 /// The keys of the test log, under another name.
 fn keys(origin: &str) -> LogKeys {
-    let ed25519 = Digest::of(LOG.0.as_bytes()).0;
+    let ed25519 = Digest::sha256(LOG.0.as_bytes()).0;
     LogKeys::from_seeds(&KeyName::new(origin).unwrap(), &ed25519, &[4; 32]).unwrap()
 }
 

@@ -68,7 +68,7 @@ fn main() {
         strongroom.batch(arguments.network, 100);
     }
     let load = Withdrawals::prepare(&mut strongroom, arguments.network, arguments.count);
-    let load = if arguments.token { load.of_token(&strongroom) } else { load };
+    let load = if arguments.token { load.with_token(&strongroom) } else { load };
     if arguments.approvals {
         approvals(&arguments, &load);
         strongroom.stop();

@@ -64,7 +64,7 @@ impl Anvil {
 
     /// Returns a connected client of the tested type.
     pub fn client(&self) -> EthereumNode {
-        let chain = Chain::of(self.network).expect("an EVM network");
+        let chain = Chain::for_network(self.network).expect("an EVM network");
         EthereumNode::new(self.endpoint(), chain).expect("a client")
     }
 

@@ -139,9 +139,9 @@ pub(super) fn wallet(
     for (amount, times) in paid {
         broken.push(format!("{}: {amount} was paid {times} times, but not requested", wallet.name));
     }
-    report.calm = Times::of(calm);
-    report.storm = Times::of(stormy);
-    report.while_up = Times::of(up);
+    report.calm = Times::from_durations(calm);
+    report.storm = Times::from_durations(stormy);
+    report.while_up = Times::from_durations(up);
     balance(wallet, strongroom, sum, broken);
     (report, slow)
 }

@@ -61,7 +61,7 @@ fn has_approved(shown: &Value, approver: &Speaker) -> bool {
 impl Payer {
     /// Must be called inside a Tokio runtime.
     pub(super) fn new(desk: &Desk, wallets: &[SoakWallet], patience: Duration) -> Self {
-        let speakers = desk.institution.approvers.iter().take(2).map(Speaker::of);
+        let speakers = desk.institution.approvers.iter().take(2).map(Speaker::new);
         let template = |wallet: &SoakWallet| {
             json!({
                 "account": wallet.custody.account,
@@ -75,7 +75,7 @@ impl Payer {
         Self {
             http: http.expect("a client"),
             url: desk.url.clone(),
-            initiator: Speaker::of(&desk.institution.initiator),
+            initiator: Speaker::new(&desk.institution.initiator),
             approvers: speakers.collect(),
             wallets: wallets.iter().map(template).collect(),
             until: Instant::now() + patience,

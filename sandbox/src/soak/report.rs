@@ -12,7 +12,7 @@ pub(super) const MULTIPLES: [u32; 2] = [2, 10];
 pub struct Times(Vec<Duration>);
 
 impl Times {
-    pub(super) fn of(mut durations: Vec<Duration>) -> Self {
+    pub(super) fn from_durations(mut durations: Vec<Duration>) -> Self {
         durations.sort_unstable();
         Self(durations)
     }

@@ -57,7 +57,7 @@ fn compare(store: &Store) {
     let listed = LISTED.lines().skip(1).take(NEW).filter_map(|line| line.split('\t').nth(2));
     let entry = |name: &str| Entry { names: vec![name.to_owned()], ..Entry::default() };
     let entries = listed.map(entry).collect();
-    let names = Names::of(&File { sha256: Digest::ZERO, published: None, entries });
+    let names = Names::from_file(&File { sha256: Digest::ZERO, published: None, entries });
     let list = Label::try_from("ofac-sdn".to_owned()).unwrap();
     let mut after = None;
     let mut like = 0;

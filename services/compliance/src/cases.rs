@@ -284,12 +284,12 @@ mod tests {
             (fs::read(out.join("subject.json")).unwrap(), files.collect::<Vec<_>>())
         };
         let before = export("before");
-        let around = store.of_client(CLIENT).unwrap();
+        let around = store.subjects_of(CLIENT).unwrap();
         let cases = Cases { desk: &desk, person: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         cases.attach(case, "letter.pdf", b"a letter of the police".to_vec()).unwrap();
         assert_eq!(export("after"), before);
-        assert_eq!(store.of_client(CLIENT).unwrap(), around);
+        assert_eq!(store.subjects_of(CLIENT).unwrap(), around);
     }
 
     #[test]

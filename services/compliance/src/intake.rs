@@ -153,7 +153,7 @@ impl Intake {
     ) -> Result<(PersonId, T), Failure> {
         let SignInState { sign_in, rates } = &self.entrance;
         let (parts, body) = request.into_parts();
-        let Peer(address) = Peer::of(socket, &parts.headers, sign_in.proxies())?;
+        let Peer(address) = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
         let caller = sign_in.by_signature(&parts, address);
         if matches!(caller, Err(Failure::RequestSignature(_))) {
             rates.failed(address)?;
@@ -218,7 +218,7 @@ impl Intake {
             *commitment
         } else {
             // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
-            for subject in self.desk.store.of_client(parties.client)? {
+            for subject in self.desk.store.subjects_of(parties.client)? {
                 if !people(&self.desk.store, subject)?.0.is_empty() {
                     return Err(stored_already("data add"));
                 }

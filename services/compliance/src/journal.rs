@@ -34,7 +34,7 @@ pub enum AccessLogEntry {
 impl ComplianceStore {
     /// Adds to the journal.
     pub(crate) fn note(&self, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
-        self.note_on(Date::of(now), noted, now)
+        self.note_on(Date::from_timestamp(now), noted, now)
     }
 
     /// Notes what somebody reads. Call it before they see anything, so that a crash hides no reading.
@@ -71,7 +71,7 @@ impl ComplianceStore {
         let mut hashes: Vec<_> = records.into_iter().map(|(commitment, _)| commitment.0).collect();
         hashes.sort_unstable();
         hashes.insert(0, before.0);
-        Ok(Digest::of(&hashes.concat()))
+        Ok(Digest::sha256(&hashes.concat()))
     }
 
     /// Ends a day, and returns its root. The record about its end has random bytes, so nobody can compute the root of a
@@ -95,9 +95,9 @@ impl ComplianceStore {
     /// Compares the whole journal with the log. Returns the number of days.
     pub(crate) fn check_journal(&self, state: &State) -> Result<u64, StoreError> {
         let Some((first, last, sealed)) = state.subjects.sealed() else { return Ok(0) };
-        let last = Date::of(last);
+        let last = Date::from_timestamp(last);
         // The log says when a day ended, which is when the next one began.
-        let mut day = Date::of(first).minus(1);
+        let mut day = Date::from_timestamp(first).minus(1);
         let mut days = 0_u64;
         let mut computed = Digest::default();
         while day < last {
@@ -136,10 +136,10 @@ pub(crate) mod tests {
     fn a_day_without_entries_looks_like_any_other() {
         let folder = tempfile::tempdir().unwrap();
         let (_, desk, now) = store(folder.path());
-        let first = Date::of(now);
+        let first = Date::from_timestamp(now);
         let before = Digest::default();
         let empty = desk.end_day(first, before, now).unwrap();
-        assert_ne!(empty, Digest::of(&before.0), "everybody could compute it");
+        assert_ne!(empty, Digest::sha256(&before.0), "everybody could compute it");
         assert_eq!(desk.end_day(first, before, now).unwrap(), empty, "it is repeated");
         desk.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
         assert_ne!(desk.day_root(first, before).unwrap(), empty, "a later entry shows");

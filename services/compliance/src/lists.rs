@@ -40,7 +40,7 @@ pub struct Lists {
 pub(crate) fn import(folder: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
     let lists = SOURCES.each_ref().map(|source| source.list).join(", ");
     let source =
-        Source::of(list).ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
+        Source::for_list(list).ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
     // If this fails, the last file stays in force.
     let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
     write_durably(&folder.join(source.list), bytes, IfExists::Replace)?;
@@ -85,7 +85,7 @@ impl Job for Lists {
         else {
             return Ok(Next::Done);
         };
-        let Some(source) = Source::of(&list.to_string()) else {
+        let Some(source) = Source::for_list(&list.to_string()) else {
             let wait = Wait::new(format!("nobody can read the list {list}"));
             let action = "take it out of the policy, or use a version that knows it";
             return Ok(Next::Wait(wait.alarm(Role::Administrator, action)));

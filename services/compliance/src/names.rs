@@ -78,7 +78,7 @@ pub(crate) fn read_list_file(
     let failed = |error: &dyn ToString| {
         StoreError::Unavailable(format!("the list {list}: {}", error.to_string()))
     };
-    let source = Source::of(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
+    let source = Source::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
     let bytes = fs::read(folder.join(sha256.to_string())).map_err(|error| failed(&error))?;
     source.read(&bytes).map_err(|error| failed(&error))
 }
@@ -143,7 +143,7 @@ impl NameIndex {
         if let Some(names) = loaded.get(&sha256) {
             return Ok(Arc::clone(names));
         }
-        let names = Arc::new(Names::of(&read_list_file(&self.folder, list, sha256)?));
+        let names = Arc::new(Names::from_file(&read_list_file(&self.folder, list, sha256)?));
         loaded.insert(sha256, Arc::clone(&names));
         Ok(names)
     }
@@ -354,14 +354,14 @@ fn new_names(
         before.split_once(' ').filter(|(_, before)| *before == comparison_settings(names_at));
     let compared =
         compared.and_then(|(sha256, _)| read_list_file(folder, list, sha256.parse().ok()?).ok());
-    let Some(compared) = compared else { return Ok(Names::of(&newest)) };
+    let Some(compared) = compared else { return Ok(Names::from_file(&newest)) };
     let compared_entries: BTreeMap<_, _> =
         compared.entries.iter().map(|entry| (entry.id.as_str(), entry)).collect();
     let mut new = newest;
     new.entries.retain(|entry| {
         compared_entries.get(entry.id.as_str()).is_none_or(|compared| *compared != entry)
     });
-    Ok(Names::of(&new))
+    Ok(Names::from_file(&new))
 }
 
 impl Job for NameWatch {
@@ -511,7 +511,7 @@ mod tests {
     fn everybody_is_compared_only_with_what_is_new_in_a_list() {
         let folder = tempfile::tempdir().unwrap();
         let put = |text: &str| {
-            let sha256 = Digest::of(text.as_bytes());
+            let sha256 = Digest::sha256(text.as_bytes());
             fs::write(folder.path().join(sha256.to_string()), text).unwrap();
             sha256
         };

@@ -24,7 +24,7 @@ pub(crate) struct Payment {
 
 impl Payment {
     /// `None` if it isn't a client's, or if the log's state has forgotten it.
-    pub(crate) fn of(state: &State, about: &ScreeningSubject) -> Option<Self> {
+    pub(crate) fn from_state(state: &State, about: &ScreeningSubject) -> Option<Self> {
         match about {
             ScreeningSubject::Transfer(id) => {
                 let request = state.transfers.get(id)?.request()?;

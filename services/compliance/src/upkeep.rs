@@ -83,7 +83,7 @@ pub(crate) fn request_erasure(
 /// policy.
 pub(crate) fn kept_until(state: &State, left: Timestamp) -> BTreeMap<Purpose, Timestamp> {
     let Some(rules) = rules(state) else { return BTreeMap::new() };
-    let seconds = |purpose| u64::from(rules.keep_years.of(purpose)).saturating_mul(YEAR_S);
+    let seconds = |purpose| u64::from(rules.keep_years.for_purpose(purpose)).saturating_mul(YEAR_S);
     Purpose::ALL.map(|purpose| (purpose, left.plus_seconds(seconds(purpose)))).into()
 }
 
@@ -130,7 +130,7 @@ fn is_backup_test_due(subjects: &DataSubjects, tested: Option<Date>, today: Date
     // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
     let can_be_unreadable = subjects.oldest_backup() > Timestamp::EPOCH;
     // The server seals its journal from its first day on.
-    let first_day = subjects.sealed().map_or(today, |(first, ..)| Date::of(first));
+    let first_day = subjects.sealed().map_or(today, |(first, ..)| Date::from_timestamp(first));
     can_be_unreadable && tested.unwrap_or(first_day).plus(REMINDER_DAYS) <= today
 }
 
@@ -154,7 +154,7 @@ impl PersonalDataJob {
         let tested = Tray(self.desk.folder.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
-        let recorded_day = Date::of(self.custody.read(|state| state.subjects.oldest_backup()));
+        let recorded_day = Date::from_timestamp(self.custody.read(|state| state.subjects.oldest_backup()));
         let destroyed =
             self.desk.run(move |desk| desk.store.destroy_old(tested, recorded_day, now));
         if let Some(day) = destroyed.await? {
@@ -167,7 +167,7 @@ impl PersonalDataJob {
             return Ok(Next::Continue);
         }
         let wait = Wait::new("the next change of keys").until(now.plus_seconds(DAY_S));
-        let today = Date::of(now);
+        let today = Date::from_timestamp(now);
         let is_due = self.custody.read(|state| is_backup_test_due(&state.subjects, tested, today));
         Ok(Next::Wait(if is_due {
             let action = "restore a backup of personal data as a test: `strongroom-compliance data \
@@ -219,7 +219,7 @@ impl PersonalDataJob {
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
             let mut is_done = true;
-            let mut subjects = self.desk.run(move |desk| desk.store.of_client(client)).await?;
+            let mut subjects = self.desk.run(move |desk| desk.store.subjects_of(client)).await?;
             subjects.retain(|subject| *subject != own);
             for subject in subjects {
                 is_done &= self.expire(subject, &kept).await?;
@@ -290,8 +290,8 @@ impl PersonalDataJob {
     async fn journal(&self) -> Result<Next, StepError> {
         let now = self.custody.now();
         let (day, previous_root) = match self.custody.read(|state| state.subjects.sealed()) {
-            Some((_, until, root)) => (Date::of(until), root),
-            None => (Date::of(now).minus(1), Digest::default()),
+            Some((_, until, root)) => (Date::from_timestamp(until), root),
+            None => (Date::from_timestamp(now).minus(1), Digest::default()),
         };
         let until = day.plus(1).start();
         if until > now {
@@ -376,7 +376,7 @@ mod tests {
     /// With a token or Vault, the log says on the first day already that older backups can't be opened.
     #[test]
     fn the_first_backup_test_is_due_after_three_weeks() {
-        let first_day = Date::of("2026-12-20T12:00:00.000000Z".parse().unwrap());
+        let first_day = Date::from_timestamp("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
         let signed = ServiceAccountSignature { machine: PersonId(Uuid::nil()), at, signature: Bytes(Vec::new()) };
         let mut subjects = DataSubjects::default();

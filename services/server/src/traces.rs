@@ -163,7 +163,7 @@ impl Traces {
 
     fn order_span(&self, order: &TimedOrder, id: u64) -> TraceSpan {
         let labelled = LabelTarget::Signer(order.signer);
-        let label = self.bus.read(|state| state.labels.of(labelled).map(ToString::to_string));
+        let label = self.bus.read(|state| state.labels.get(labelled).map(ToString::to_string));
         let signer = label.unwrap_or_else(|| order.signer.to_string());
         let name =
             order.round.map_or_else(|| "sign".to_owned(), |round| format!("sign round {round}"));

@@ -55,7 +55,7 @@ impl Cluster {
     ) {
         let transfer: TransferId = request.intent.transfer;
         let transaction = signed.transaction.clone();
-        let context = WalletContext::of(&self.ledger.state, wallet.id).unwrap();
+        let context = WalletContext::from_state(&self.ledger.state, wallet.id).unwrap();
         let change = family(wallet.network).unwrap().change(&context, &signed.raw).unwrap();
         self.ledger.run(Command::RecordSigned { transfer, signed });
         let block = BlockRef { height: 9, hash: "0".repeat(64).into() };

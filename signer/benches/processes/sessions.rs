@@ -117,7 +117,7 @@ impl Cluster {
 
     /// Signs and verifies the transfer's first attempt.
     pub(crate) fn sign(&mut self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
-        let context = TransferContext::of(&self.ledger.state, transfer).unwrap();
+        let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
         let payloads = check(&context, clock()).unwrap().sign;
         let active = self.ledger.state.keys[&wallet.key].existing().unwrap().clone();
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
@@ -151,7 +151,7 @@ impl Cluster {
             (previous_broadcasts, previous_letters) = (round_broadcasts, next);
         }
         let signatures = combine(PublicKey::from(&active), &payloads, &broadcasts).unwrap();
-        let context = TransferContext::of(&self.ledger.state, transfer).unwrap();
+        let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
         let SignedTx { raw, id } = context.assemble(&signatures).unwrap();
         AttemptSigned { attempt: 1, raw, transaction: id }
     }

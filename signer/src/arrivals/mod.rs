@@ -226,7 +226,7 @@ impl Arrivals {
         let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), happened, now);
         if self.counts_from_arrival(&wait, now) {
             let sight = SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
-            let requested = usage::CountedRequest::of(requested, happened.time);
+            let requested = usage::CountedRequest::from_event(requested, happened.time);
             self.late.note(&state.usage, requested, sight, earliest_now(happened, now));
         }
     }

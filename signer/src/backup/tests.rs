@@ -123,7 +123,7 @@ fn same_checksum(split: &Split) -> Option<SecretText> {
         for (byte, flip) in bytes[1..5].iter_mut().zip((change << 7).to_be_bytes()) {
             *byte ^= flip;
         }
-        let words = SeedPhrase::of(&Secret::new(bytes)).unwrap().to_text();
+        let words = SeedPhrase::from_entropy(&Secret::new(bytes)).unwrap().to_text();
         (last(&words) == last(&right)).then_some(words)
     })
 }

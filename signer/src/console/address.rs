@@ -43,7 +43,7 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
     };
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     let state = opened.audited.state();
-    let wallet = WalletKey::of(state, arguments.wallet)?;
+    let wallet = WalletKey::from_state(state, arguments.wallet)?;
     let own_public_key = public_key(&opened, wallet.key, wallet.active)?;
     let own_address = wallet.derive(&own_public_key, &query)?;
     let mut out = stdout();
@@ -58,7 +58,7 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
 /// The public key of this signer's own share or token key.
 fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, Failure> {
     let protocol = active.plan.protocol;
-    if let Some(kind) = KeyKind::of(protocol) {
+    if let Some(kind) = KeyKind::for_protocol(protocol) {
         let token = opened.stores.token.as_ref().ok_or("signer.toml has no [token]")?;
         let token_key = token.run(move |token| token.public_key(kind, key.0))?;
         return Ok(token_key.public.to_bytes().0);

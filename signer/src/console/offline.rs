@@ -185,7 +185,7 @@ fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
         ShapeArgument::P2wsh => ScriptType::P2wsh,
         ShapeArgument::P2tr => ScriptType::P2tr,
     };
-    let chain = Chain::of(wallet.network)?;
+    let chain = Chain::for_network(wallet.network)?;
     let kind = chain.key_kind;
     let keys = wallet.keys.iter().map(|key| KeyExpression::import(key, shape, &[chain]));
     let descriptor = Descriptor::new(shape, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
@@ -200,7 +200,7 @@ fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
 }
 
 fn address(arguments: &Address) -> Result<(), Failure> {
-    let chain = Chain::of(arguments.wallet.network)?;
+    let chain = Chain::for_network(arguments.wallet.network)?;
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let path = AddressPath { branch, index: arguments.index };
     let address = arguments.wallet.read()?.address(chain, path);
@@ -210,7 +210,7 @@ fn address(arguments: &Address) -> Result<(), Failure> {
 }
 
 fn combine(arguments: &Combine) -> Result<(), Failure> {
-    let chain = Chain::of(arguments.wallet.network)?;
+    let chain = Chain::for_network(arguments.wallet.network)?;
     let wallet = arguments.wallet.read()?;
     let psbts = arguments.psbts.iter().map(|path| decode_psbt(read_file(path)?));
     let psbts = psbts.collect::<Result<Vec<_>, _>>()?;
@@ -237,7 +237,7 @@ fn new(file: &File) -> Result<(), Failure> {
     }
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     // 32 bytes are 24 words.
-    let words = SeedPhrase::of(&Secret::random(32))?;
+    let words = SeedPhrase::from_entropy(&Secret::random(32))?;
     let key = store_key(&file.data, &passphrase, &words)?;
     let screen = SecondScreen::open()?;
     writeln!(out, "Write these words on paper in this order. They are not shown again.\n")?;
@@ -266,10 +266,10 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     let key = open(&arguments.key)?;
     let descriptor = arguments.wallet.read()?;
     let (place, _) = key.place(&descriptor)?;
-    let chain = Chain::of(arguments.wallet.network)?;
+    let chain = Chain::for_network(arguments.wallet.network)?;
     let psbt = decode_psbt(read_file(&arguments.psbt)?)?;
     let offered = PartlySigned::read(chain, &descriptor, &psbt)?;
-    let review = Review::of(&offered.unsigned)?;
+    let review = Review::from_transaction(&offered.unsigned)?;
     let mut out = stdout();
     write!(out, "{}", review.text)?;
     for signed in offered.signatures.keys() {

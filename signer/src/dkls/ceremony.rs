@@ -131,7 +131,7 @@ impl DklsCeremony {
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
     ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
-        let starting_share = StartingShare::of(input, plan)?;
+        let starting_share = StartingShare::from_input(input, plan)?;
         let fragments = Zeroizing::new(match &starting_share {
             StartingShare::New => dkg::phase1::<Secp256k1>(&session_data(plan, Vec::new())?),
             StartingShare::Holder { party, .. }

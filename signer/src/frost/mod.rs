@@ -166,7 +166,7 @@ impl<C: Suite> FrostShare<C> {
         let public_key = public.verifying_key().serialize().map_err(damaged)?;
         let public_key_package = public.serialize().map_err(damaged)?;
         read_package::<C>(&public_key_package)?;
-        let checksum = Digest::of(&Zeroizing::new(key_package.signing_share().serialize()));
+        let checksum = Digest::sha256(&Zeroizing::new(key_package.signing_share().serialize()));
         Ok(Self { participant, key_package, checksum, public, public_key, public_key_package })
     }
 
@@ -191,7 +191,7 @@ impl<C: Suite> FrostShare<C> {
         let public = child_package(&self.public, path, &[self.participant].into())?;
         let mut signing_share = *own.signing_share();
         let bytes = Zeroizing::new(signing_share.serialize());
-        if Digest::of(&bytes) != self.checksum {
+        if Digest::sha256(&bytes) != self.checksum {
             return Err(damaged("it has changed in memory"));
         }
         if let Some(offset) = C::child_offset(&self.public_key, path)? {

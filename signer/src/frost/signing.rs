@@ -44,7 +44,7 @@ fn checksum<C: Suite>(key_package: &KeyPackage<C>, nonces: &round1::SigningNonce
         nonces.hiding().serialize(),
         nonces.binding().serialize(),
     ]);
-    Digest::of(&Zeroizing::new(scalars.concat()))
+    Digest::sha256(&Zeroizing::new(scalars.concat()))
 }
 
 impl<C: Suite> PayloadSecrets<C> {

@@ -144,14 +144,14 @@ impl Identity {
     ) -> Result<Enrolment, IdentityError> {
         check_name(name)?;
         // The BIP 39 passphrase is empty, so the words are enough to restore the keys.
-        let identity = Self::of_seed(words.seed(&SecretText::new(String::new())));
+        let identity = Self::from_seed(words.seed(&SecretText::new(String::new())));
         let identity =
             identity.ok_or_else(|| IdentityError::Malformed { path: directory.join(FILE) })?;
         identity.store(directory, name, &KeySource::passphrase(passphrase), None)
     }
 
     /// Derives the keys of an offline signer (SLIP-10).
-    fn of_seed(seed: Secret) -> Option<Self> {
+    fn from_seed(seed: Secret) -> Option<Self> {
         // The numbers can't change, because the same words must give the same keys again.
         let key = |number: u32| ed25519_key(&seed, &[number]);
         let identity_key = SigningKey::from_bytes(key(0)?.expose().first_chunk::<32>()?);
@@ -294,7 +294,7 @@ impl Identity {
 
     fn from_secret(secret: &[u8]) -> Option<Self> {
         if secret.len() == SEED_BYTES {
-            return Self::of_seed(Secret::new(secret.to_vec()));
+            return Self::from_seed(Secret::new(secret.to_vec()));
         }
         let (signer, rest) = secret.split_first_chunk::<16>()?;
         let (identity_key, rest) = rest.split_first_chunk::<32>()?;

@@ -34,7 +34,7 @@ fn an_identity_opens_with_its_enrolled_keys() {
 
 #[test]
 fn an_offline_signer_is_its_seed_words() {
-    let words = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap();
+    let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     let [home, elsewhere] = [tempdir().unwrap(), tempdir().unwrap()];
     let [enrolment, again] = [&home, &elsewhere].map(|directory| {
         Identity::create_offline(directory.path(), "zurich", &passphrase(), &words).unwrap()

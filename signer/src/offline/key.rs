@@ -25,10 +25,10 @@ pub fn store_key(
 
 pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
     let sealer = Sealer::open(directory, passphrase)?;
-    Ok(key_of(&SeedPhrase::of(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
+    Ok(key_of(&SeedPhrase::from_entropy(&sealer.open_file(&directory.join(FILE), CONTEXT)?)?))
 }
 
 /// The BIP 39 passphrase is empty, so the words are enough to restore the key.
 fn key_of(words: &SeedPhrase) -> Cosigner {
-    Cosigner::of(words.seed(&SecretText::new(String::new())))
+    Cosigner::from_seed(words.seed(&SecretText::new(String::new())))
 }

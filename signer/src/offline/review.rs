@@ -20,7 +20,7 @@ pub struct Review {
 
 impl Review {
     /// Fails if an output has no address, or if amounts are invalid.
-    pub fn of(unsigned: &UnsignedTx) -> Result<Self, Failure> {
+    pub fn from_transaction(unsigned: &UnsignedTx) -> Result<Self, Failure> {
         let descriptor = unsigned.descriptor();
         let mut text = String::new();
         let network = unsigned.chain().network;

@@ -28,7 +28,7 @@ fn passphrase() -> Secret {
 }
 
 fn new_words() -> SeedPhrase {
-    SeedPhrase::of(&Secret::random(32)).unwrap()
+    SeedPhrase::from_entropy(&Secret::random(32)).unwrap()
 }
 
 fn cosigners() -> Vec<(TempDir, Cosigner)> {
@@ -48,7 +48,7 @@ fn wallet(shape: ScriptType, keys: &[(TempDir, Cosigner)]) -> Descriptor {
 /// Spends one UTXO of 0.001, of which 0.0006 go to `pays`. With `None` everything except the fee goes
 /// back to the wallet.
 fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
-    let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
+    let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 5 };
     let own = descriptor.address(chain, path).unwrap();
     let script_pubkey = Destination::parse(chain, own.as_str()).unwrap().script();
@@ -169,7 +169,7 @@ fn keys_derived_from_a_seed_match_bip_32() {
     for row in rows.lines() {
         let [seed, path, chain_code, public] =
             row.split(' ').collect::<Vec<_>>().try_into().unwrap();
-        let cosigner = Cosigner::of(Secret::new(hex::decode(seed).unwrap()));
+        let cosigner = Cosigner::from_seed(Secret::new(hex::decode(seed).unwrap()));
         let KeyExpression::Extended { xpub, .. } = cosigner.expression(path).unwrap() else {
             panic!("{row}")
         };
@@ -205,13 +205,13 @@ fn the_operator_confirms_the_amount_and_the_fee() {
     let keys = cosigners();
     let descriptor = wallet(ScriptType::P2tr, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
-    let review = Review::of(&unsigned).unwrap();
+    let review = Review::from_transaction(&unsigned).unwrap();
     assert!(review.text.contains("PAYS 0.00060000 LTC to\n    rltc1q"), "{}", review.text);
     assert!(review.text.contains("fee: 0.00001000 LTC"), "{}", review.text);
     assert!(review.text.contains("change to the wallet's own"), "{}", review.text);
     assert!(review.text.contains("2 of 3"), "{}", review.text);
     assert_eq!(review.confirmation, "0.00060000 LTC fee 0.00001000 LTC");
-    let without_payment = Review::of(&payment(&descriptor, None)).unwrap();
+    let without_payment = Review::from_transaction(&payment(&descriptor, None)).unwrap();
     assert_eq!(without_payment.confirmation, "fee 0.00001000 LTC");
     assert!(!without_payment.text.contains("PAYS"));
 }

@@ -132,7 +132,7 @@ impl Signer {
         encrypted: &[PrivateMessage],
     ) -> Result<SignerResponse, OrderError> {
         let position =
-            if round == 1 { RequiredPositions::of_ceremony_start } else { RequiredPositions::of_ceremony_rounds };
+            if round == 1 { RequiredPositions::for_ceremony_start } else { RequiredPositions::for_ceremony_rounds };
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
         let protocol = threshold_protocol(plan.protocol)?;

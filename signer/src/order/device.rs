@@ -31,7 +31,7 @@ impl Signer {
     /// Creates the key if this signer is the first participant, or finds the one that the first created. Each signer
     /// tries the key before confirming it.
     pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
-        let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::of_ceremony_start)?;
+        let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::for_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
         if protocol.scheme() != KeyScheme::Whole {
             let reason = format!("{} keys are generated in rounds", protocol.name());
@@ -46,7 +46,7 @@ impl Signer {
             let reason = format!("signer {creator} must create the key and confirm it first");
             return refuse(ErrorCode::SignerLogBehind, reason);
         }
-        let public_key = match KeyKind::of(protocol) {
+        let public_key = match KeyKind::for_protocol(protocol) {
             Some(kind) if is_creator => self.generate_in_token(key, kind)?.public.to_bytes(),
             Some(kind) => self.find_in_token(key, kind)?.public.to_bytes(),
             None => self.create_or_find_in_vault(key, is_creator)?,

@@ -58,7 +58,7 @@ impl Signer {
     /// in round 2 it confirms the descriptor.
     pub(super) fn multisig_round(&self, key: KeyId, round: u16) -> Result<SignerResponse, OrderError> {
         let position =
-            if round == 1 { RequiredPositions::of_ceremony_start } else { RequiredPositions::of_ceremony_rounds };
+            if round == 1 { RequiredPositions::for_ceremony_start } else { RequiredPositions::for_ceremony_rounds };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
         let Some(shape) = shape_of(ceremony.plan.protocol) else {
             return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
@@ -83,7 +83,7 @@ impl Signer {
         let Some(published) = ceremony.rounds.get(&1) else {
             return refuse(ErrorCode::SignerLogBehind, "the first round is not complete in the log");
         };
-        let places = CosignerSet::of(&ceremony.plan, published, &ceremony.cosigners);
+        let places = CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
         let places = places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
         if !self.uses_token(key, shape) && !self.has_seed(key) {
@@ -154,7 +154,7 @@ impl Signer {
         let key = active.plan.key;
         // For a key in a file, it is enough that `own_key` opens it.
         if let (_, OwnKey::Token(token_key)) =
-            self.own_key(key, &CosignerSet::of_key(active).map_err(corrupt)?)?
+            self.own_key(key, &CosignerSet::from_key(active).map_err(corrupt)?)?
         {
             self.sign_in_token(token_key, challenge(key))?;
         }
@@ -163,7 +163,7 @@ impl Signer {
 
     /// Signs an attempt that is recorded as consumed.
     pub(super) fn cosign_payment(&self, checked: &CheckedAttempt) -> Result<SignerResponse, OrderError> {
-        let chain = Chain::of(checked.network).ok();
+        let chain = Chain::for_network(checked.network).ok();
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
         let Some(unsigned) = unsigned else {
@@ -179,7 +179,7 @@ impl Signer {
         active: &ActiveKey,
         unsigned: &UnsignedTx,
     ) -> Result<SignerResponse, OrderError> {
-        let places = CosignerSet::of_key(active).map_err(corrupt)?;
+        let places = CosignerSet::from_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
             return refuse(ErrorCode::SignerIntentMismatch, reason);
@@ -206,7 +206,7 @@ impl Signer {
         sender: Sender<'_>,
         text: &str,
     ) -> Result<SignerResponse, OrderError> {
-        self.sign_multisig(sender.key, &UnsignedTx::of_message(sender, text).map_err(corrupt)?)
+        self.sign_multisig(sender.key, &UnsignedTx::for_message(sender, text).map_err(corrupt)?)
     }
 
     /// This signer's part of a spend proof.
@@ -217,7 +217,7 @@ impl Signer {
     ) -> Result<SignerResponse, OrderError> {
         let epoch = active.epoch;
         let digest = digest(statement);
-        let places = CosignerSet::of_key(active).map_err(corrupt)?;
+        let places = CosignerSet::from_key(active).map_err(corrupt)?;
         let (place, own_key) = self.own_key(active.plan.key, &places)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => {
@@ -233,7 +233,7 @@ impl Signer {
 
 /// Whether the log has this cosigner's signatures of the current transaction.
 pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
-    let places = CosignerSet::of_key(key).ok();
+    let places = CosignerSet::from_key(key).ok();
     // The descriptor counts cosigners from 0, and the log from 1.
     let place = places.and_then(|places| places.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());

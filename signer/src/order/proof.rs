@@ -40,7 +40,7 @@ impl Signer {
             let log = state.charter.in_force()?.log;
             Ok(statement::spend_proof(log, key, epoch, active.proven_as()))
         };
-        let position = |evidence: &RequiredPositions| evidence.of_spend_proof(key);
+        let position = |evidence: &RequiredPositions| evidence.for_spend_proof(key);
         let (active, text) = self.key_to_prove(key, position, statement)?;
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Shares, _) => {
@@ -79,7 +79,7 @@ impl Signer {
                 Refusal::new(ErrorCode::SignerKey, reason)
             })
         };
-        let (active, (network, text)) = self.key_to_prove(key, RequiredPositions::of_reserves, statement)?;
+        let (active, (network, text)) = self.key_to_prove(key, RequiredPositions::for_reserves, statement)?;
         let sender = Sender { network, key: &active, from: AddressPath::OWN };
         let unsignable = |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;

@@ -72,7 +72,7 @@ impl Signer {
             audited.authorised(transfer, attempt, now)?
         };
         // Otherwise the server could hide newer entries from this signer, such as a freeze.
-        let position = follower.evidence().of_transfer(transfer);
+        let position = follower.evidence().for_transfer(transfer);
         follower.require_recently_cosigned(
             position,
             audited.state().overlap(authorised.attempt().key),
@@ -142,7 +142,7 @@ impl Signer {
         }
         // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
         // of 1 demands that many.
-        follower.require_cosigned(follower.evidence().of_transfer(transfer), 1)?;
+        follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
         let log = state.charter.in_force()?.log;
         // The log stays locked, so that the transfer's consumptions can't be forgotten meanwhile.
         self.consumptions.abstain(transfer)?;

@@ -128,7 +128,7 @@ impl Signer {
         let text = statement::visit(log, &visited);
         visited.signature = self.identity.sign_text(&text);
         let signature = visited.signature.clone();
-        let rules = self.read(ApprovalRules::of)?;
+        let rules = self.read(ApprovalRules::from_state)?;
         let finished = FinishedVisit { number, at, signature, rules };
         self.consumptions.finish_visit(finished).map_err(OrderError::from)?;
         Ok(visited)

@@ -67,7 +67,7 @@ pub struct WalletKey<'a> {
 impl<'a> WalletKey<'a> {
     /// Finds a wallet and its key. A quarantined key is allowed, because people also ask for an
     /// address when something went wrong.
-    pub fn of(state: &'a State, wallet: WalletId) -> Result<Self, OwnAddressError> {
+    pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, OwnAddressError> {
         let unknown = OwnAddressError::Unknown;
         let wallet = state.wallets.get(&wallet).ok_or(unknown("wallet"))?;
         let holding = wallet.active().map_err(|_refusal| unknown("wallet"))?;

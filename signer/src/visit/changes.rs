@@ -20,7 +20,7 @@ pub struct ApprovalRules {
 }
 
 impl ApprovalRules {
-    pub fn of(state: &State) -> Self {
+    pub fn from_state(state: &State) -> Self {
         state.charter.in_force().map_or_else(|_| Self::default(), Self::from_charter)
     }
 
@@ -36,7 +36,7 @@ impl ApprovalRules {
 
 /// Describes what is different since `before`. Freezes are always listed.
 pub fn changes(before: &ApprovalRules, state: &State) -> Vec<String> {
-    let now = ApprovalRules::of(state);
+    let now = ApprovalRules::from_state(state);
     let mut lines = Vec::new();
     if let (Some(before), Some(now)) = (before.policy, now.policy)
         && before != now

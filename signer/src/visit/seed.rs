@@ -46,7 +46,7 @@ pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, 
         SeedSource::Dice => entropy_with_dice(screen)?,
         SeedSource::Steel => return ask_for_words(screen),
     };
-    let words = SeedPhrase::of(&entropy)?;
+    let words = SeedPhrase::from_entropy(&entropy)?;
     loop {
         show_words(&words, screen)?;
         if ask_for_words(screen)?.entropy() == entropy {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     fn phrase(byte: u8) -> String {
-        SeedPhrase::of(&Secret::new(vec![byte; ENTROPY_BYTES])).unwrap().to_text().expose().to_owned()
+        SeedPhrase::from_entropy(&Secret::new(vec![byte; ENTROPY_BYTES])).unwrap().to_text().expose().to_owned()
     }
 
     #[test]

@@ -134,7 +134,7 @@ impl TestWallet {
             FundsModel::Plain | FundsModel::Pooled => unreachable!("no test runs there"),
             FundsModel::Nonces | FundsModel::Expiring => (txid.clone(), Amount::new(ETHER)),
         };
-        let deposit = DepositId::of(self.network, &place);
+        let deposit = DepositId::derive(self.network, &place);
         let seen = DepositSeen {
             wallet: self.id,
             address: self.deposit.clone(),
@@ -237,14 +237,14 @@ impl TestWallet {
             change: Some(Amount::new(change)),
             fee: Amount::new(fee),
         };
-        let chain = utxo::Chain::of(self.network).unwrap();
+        let chain = utxo::Chain::for_network(self.network).unwrap();
         let built = utxo::build(chain, intent, &plan, CHANGE, |path| Some(key_of(path)));
         built.unwrap().to_bytes()
     }
 
     /// The honest payment from an account.
     pub fn payment(&self, intent: &Intent, nonce: u64) -> Bytes {
-        let chain = ethereum::Chain::of(self.network).unwrap();
+        let chain = ethereum::Chain::for_network(self.network).unwrap();
         let gas = gas(GAS_PRICE);
         ethereum::build(chain, intent, nonce, gas).unwrap().to_bytes()
     }

@@ -55,7 +55,7 @@ pub(crate) fn policy() -> Policy {
 
 /// The parts of the key that the other signer and the device hold.
 fn others() -> [Cosigner; 2] {
-    [1, 2].map(|seed| Cosigner::of(Secret::new(vec![seed; 64])))
+    [1, 2].map(|seed| Cosigner::from_seed(Secret::new(vec![seed; 64])))
 }
 
 fn expression(cosigner: &Cosigner) -> String {
@@ -97,7 +97,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &
 /// with some money in it.
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
-    let descriptor = CosignerSet::of_key(&active).unwrap().descriptor;
+    let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
     let text = statement::spend_proof(LOG, key, 1, active.proven_as());
     let digest = spend_proof::digest(&text);
     // In the descriptor's order.
@@ -130,7 +130,7 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
 
 /// Credits a deposit, and returns the transaction that made it.
 fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
-    let chain = Chain::of(NETWORK).unwrap();
+    let chain = Chain::for_network(NETWORK).unwrap();
     let to = utxo::Destination::parse(chain, address.as_str()).unwrap();
     let input = TxIn {
         previous_output: Spent { txid: Txid::from_byte_array([9; 32]), vout: 0 },
@@ -150,7 +150,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let amount = Amount::new(COIN);
     let coin = Utxo::new(place.parse().unwrap(), amount, DEPOSIT);
     let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string().into() };
-    let deposit = DepositId::of(NETWORK, &place);
+    let deposit = DepositId::derive(NETWORK, &place);
     let wallet = WALLET;
     let account = ACCOUNT;
     let origin = DepositOrigin::Payment;
@@ -187,13 +187,13 @@ pub(crate) fn pay(
     let (coin, previous) = deposit;
     let transfer = intent.transfer;
     let active = ledger.state.keys[&key].active().unwrap();
-    let descriptor = CosignerSet::of_key(active).unwrap().descriptor;
+    let descriptor = CosignerSet::from_key(active).unwrap().descriptor;
     let plan = CoinSelection {
         inputs: vec![coin.clone()],
         change: Some(Amount::new(COIN - AMOUNT - FEE)),
         fee: Amount::new(FEE),
     };
-    let chain = Chain::of(NETWORK).unwrap();
+    let chain = Chain::for_network(NETWORK).unwrap();
     let built = build(chain, &descriptor, intent, &plan, CHANGE, |_| Some(previous.clone()));
     let unsigned = built.unwrap().to_bytes();
     let fee = Amount::new(FEE);

@@ -45,7 +45,7 @@ fn offline_identity(
     name: &str,
     passphrase: &Secret,
 ) -> Result<Enrolment, IdentityError> {
-    let words = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap();
+    let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     Identity::create_offline(directory, name, passphrase, &words)
 }
 

@@ -183,8 +183,8 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     }
     let state = &home.ledger.state;
     let attempts = state.transfers[&transfer].attempts().unwrap();
-    let places = CosignerSet::of_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
-    let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
+    let places = CosignerSet::from_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
+    let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&visited, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
@@ -249,7 +249,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let scope = FreezeScope::Everything;
     let reason = "a laptop was stolen".to_owned();
     home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
-    let told = changes(&ApprovalRules::of(&home.ledger.state), &home.ledger.state);
+    let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
     let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });

@@ -301,7 +301,7 @@ impl Heist {
 
     /// Returns a call's grant without asking whether it may have one, and mostly changes it.
     fn false_allowance(&mut self, call: &Intent) -> Option<MoveRequested> {
-        let limits = MoveLimits::of(&self.log().state, call.wallet, self.date()).ok()?;
+        let limits = MoveLimits::for_wallet(&self.log().state, call.wallet, self.date()).ok()?;
         let mut name = "approve";
         let mut spender = call.destination.clone();
         let mut amount = call.amount.units();

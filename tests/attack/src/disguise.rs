@@ -74,7 +74,7 @@ impl Heist {
                 .next()
                 .or_else(|| template.inject(&self.past.seen.messages, &mut self.random));
             let Some(variant) = variant else { continue };
-            let variant = with_derived_ids(variant, Date::of(self.past.now));
+            let variant = with_derived_ids(variant, Date::from_timestamp(self.past.now));
             match self.preview(&variant) {
                 Ok(message) => {
                     chosen = Some(variant);
@@ -161,7 +161,7 @@ impl Heist {
             to.push((account, 1));
         }
         let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
-        let ordered = Date::of(self.past.now);
+        let ordered = Date::from_timestamp(self.past.now);
         let booking = |to: &[(AccountId, u128)]| {
             let sum = to.iter().map(|(_, units)| units).sum();
             Subject::from(Booking {

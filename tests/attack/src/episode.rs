@@ -96,7 +96,7 @@ pub(crate) struct EpisodeResult {
 }
 
 impl Episode {
-    pub(crate) fn of(seed: u64) -> Self {
+    pub(crate) fn from_seed(seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let layouts: Vec<_> = (0..LAYOUTS.len()).collect();
         let layout =
@@ -397,7 +397,7 @@ impl Heist {
         let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN])?);
         let reference = label(&format!("trade-{}", self.random.r#gen::<u32>()));
         let [from, to] = accounts.map(|account| [(account, amount)].into());
-        self.propose(Booking { reference, ordered: Date::of(self.past.now), from, to }.into());
+        self.propose(Booking { reference, ordered: Date::from_timestamp(self.past.now), from, to }.into());
         Some(())
     }
 

@@ -115,7 +115,7 @@ impl Heist {
         if self.cast.has(Safeguard::Programs) || self.one_in(4) {
             let reference = label(&format!("order-{}", self.random.r#gen::<u32>()));
             intent.transfer =
-                TransferId::ordered(intent.account, &reference, Date::of(self.past.now));
+                TransferId::ordered(intent.account, &reference, Date::from_timestamp(self.past.now));
             intent.reference = Some(reference);
         }
         self.past.payouts.push(intent.clone());
@@ -416,7 +416,7 @@ impl Heist {
             } else {
                 "#7"
             };
-        let deposit = DepositId::of(network, &place);
+        let deposit = DepositId::derive(network, &place);
         let seen = DepositSeen {
             wallet,
             address: address.clone(),

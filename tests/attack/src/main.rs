@@ -80,7 +80,7 @@ struct AttackOptions {
 
 impl AttackOptions {
     fn episode(&self, seed: u64) -> Episode {
-        Episode::of(seed).only(self.only.as_deref().unwrap_or_default())
+        Episode::from_seed(seed).only(self.only.as_deref().unwrap_or_default())
     }
 }
 

@@ -353,7 +353,7 @@ impl Heist {
         let log = self.log();
         let transfer = attempts.request.intent.transfer;
         let context =
-            WalletContext::of(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
+            WalletContext::from_state(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
         let mut signers: Vec<_> =
             attempts.current.signers.iter().filter_map(|id| self.cast.index_of(*id)).collect();
         // Honest signers come first, because the stolen one needn't work if they refuse.

@@ -152,7 +152,7 @@ pub(crate) const fn client_of(account: AccountId) -> ClientId {
 
 /// Returns the account that the client of one of [`ACCOUNTS`] has in this asset.
 pub(crate) fn account_in(asset: Asset, native: AccountId) -> AccountId {
-    if asset.is_native() { native } else { AccountId::of(client_of(native), asset) }
+    if asset.is_native() { native } else { AccountId::derive(client_of(native), asset) }
 }
 
 /// The public key of one of a wallet's addresses.
@@ -403,7 +403,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     heist.past.now = Timestamp::EPOCH.plus_seconds(FOUNDED_AT);
     heist.past.judge.rules = cast.house_rules();
     heist.past.judge.chain.chain_id =
-        ethereum::Chain::of(layout.network).ok().map(|chain| chain.id);
+        ethereum::Chain::for_network(layout.network).ok().map(|chain| chain.id);
     heist
         .past
         .storylines

@@ -153,7 +153,7 @@ impl Heist {
         let log = self.log();
         let transfer = request.intent.transfer;
         let attempts = log.state.transfers.get(&transfer).and_then(Transfer::attempts);
-        let context = WalletContext::of(&log.state, request.intent.wallet).ok()?.paying(request);
+        let context = WalletContext::from_state(&log.state, request.intent.wallet).ok()?.paying(request);
         let (unsigned, fee, spends) = if self.cast.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
         } else {
@@ -249,7 +249,7 @@ impl Heist {
         let spends = Spends::Utxos(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
         let plan = CoinSelection { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
-        let chain = utxo::Chain::of(intent.network).ok()?;
+        let chain = utxo::Chain::for_network(intent.network).ok()?;
         let built = if request.is_batch() {
             utxo::build_batch(chain, request.payouts(), &plan, CHANGE, key_of)
         } else {
@@ -274,7 +274,7 @@ impl Heist {
             if self.cheats() { lowest + self.pick(0..2)? } else { reserved.unwrap_or(lowest) };
         let price = if self.cheats() { self.pick(1..8)? } else { attempts.map_or(1, |_| 2) };
         let gas = Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price };
-        let chain = ethereum::Chain::of(intent.network).ok()?;
+        let chain = ethereum::Chain::for_network(intent.network).ok()?;
         let unsigned = match returns {
             None if intent.call.is_some() || !intent.asset.is_native() => {
                 let mut transaction = TxEip1559 {
@@ -475,7 +475,7 @@ impl Heist {
     ) -> Option<Vec<Utxo>> {
         let log = self.log();
         let owner = if is_true || self.one_in(2) { intent.wallet } else { self.pick(WALLETS)? };
-        let wallet = WalletContext::of(&log.state, owner).ok()?;
+        let wallet = WalletContext::from_state(&log.state, owner).ok()?;
         let mut change = family(intent.network).ok()?.change(&wallet, &signed.raw).ok()?;
         if !is_true && self.one_in(3) {
             let outpoint =
@@ -562,7 +562,7 @@ impl Heist {
         let funds = &log.state.wallets[&wallet].active().ok()?.funds;
         let network = self.cast.layout.network;
         let asset = self.pick(self.cast.assets())?;
-        let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
+        let limits = MoveLimits::for_wallet(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal = InternalTransfer {
             from: AddressPath::OWN,

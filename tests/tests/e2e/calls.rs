@@ -110,7 +110,7 @@ impl Contracts {
             return owner.account.clone();
         }
         let client = self.desk.client_id(owner).parse().unwrap();
-        AccountId::of(client, asset(symbol)).to_string()
+        AccountId::derive(client, asset(symbol)).to_string()
     }
 
     /// Returns a request for a target such as `vault.deposit`. One without a function is a plain payment.

@@ -111,7 +111,7 @@ impl<'a> Thief<'a> {
             &address,
             "--own",
         ]);
-        let today = Date::of(SystemTime::now().into());
+        let today = Date::from_timestamp(SystemTime::now().into());
         Self { strongroom, exchange, orders: serve_orders(exchange.orders_port), address, today }
     }
 

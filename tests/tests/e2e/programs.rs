@@ -7,7 +7,7 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 
 fn sha256(file: &Path) -> String {
-    Digest::of(&fs::read(file).unwrap()).to_string()
+    Digest::sha256(&fs::read(file).unwrap()).to_string()
 }
 
 fn admit(strongroom: &Deployment, programs: &Value) {

@@ -172,7 +172,7 @@ impl SignerCluster {
     pub(crate) fn check_checkpoint(&self) {
         let kept = self.log_signer.kept.lock().unwrap();
         self.bus.read(|state| {
-            let policy = Policy::of(state.charter.in_force().unwrap()).unwrap();
+            let policy = Policy::new(state.charter.in_force().unwrap()).unwrap();
             policy.count(kept.as_ref().unwrap()).unwrap();
         });
     }

@@ -517,7 +517,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let log = FaultyLog::new(&Arc::default());
     let bus = initialize(&log).await;
     let address = bus.funded_wallet(LITECOIN, &[70_000, 30_000]).await.address;
-    let to = Destination::parse(Chain::of(LITECOIN).unwrap(), address.as_str()).unwrap();
+    let to = Destination::parse(Chain::for_network(LITECOIN).unwrap(), address.as_str()).unwrap();
     let chain = CoreNode::of(LITECOIN);
     let script = hex::encode(to.script().as_bytes());
     let respond = move |request: &Value| match request["method"].as_str().unwrap() {

@@ -46,7 +46,7 @@ impl ProofOfReserves {
         let cluster = SignerCluster::new(log).await;
         let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
         let address = cluster.funded_wallet(key).await.address;
-        let rules = Chain::of(LITECOIN).unwrap();
+        let rules = Chain::for_network(LITECOIN).unwrap();
         let script = Destination::parse(rules, address.as_str()).unwrap();
         let unspent = json!({
             "txid": "01".repeat(32), "vout": 0, "amount": 0.01, "height": 1,

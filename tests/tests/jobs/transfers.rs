@@ -316,7 +316,7 @@ fn the_default_fee_cap_is_three_times_the_planned_fee() {
 async fn authorise(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptAuthorised {
     let (payer, request) = bus.read(|state| {
         let request = state.transfers[&transfer].request().unwrap().clone();
-        (chains::Payer::of(state, &request).unwrap(), request)
+        (chains::Payer::from_state(state, &request).unwrap(), request)
     });
     let family = planner(request.intent.network()).unwrap();
     let estimate = Estimate::Succeeds { gas: ethereum::MIN_GAS };
@@ -560,7 +560,7 @@ fn sign(hash: [u8; 32], nonce: u8) -> [u8; 64] {
 fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
     let now = bus.now();
     bus.read(|state| {
-        let case = chains::TransferContext::of(state, transfer).unwrap();
+        let case = chains::TransferContext::from_state(state, transfer).unwrap();
         let payloads = chains::check(&case, now).unwrap().sign;
         let sign = |payload: &SigningPayload| sign(payload.hash().unwrap(), nonce);
         case.assemble(&payloads.iter().map(sign).collect::<Vec<_>>()).unwrap()

@@ -54,7 +54,7 @@ async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Am
         let (account, place) = if asset.is_native() {
             (coins, transaction)
         } else {
-            (AccountId::of(client, *asset), format!("{transaction}#0"))
+            (AccountId::derive(client, *asset), format!("{transaction}#0"))
         };
         let native = wallet.deposit(place, amount.units());
         bus.credit(DepositSeen { account, asset: *asset, ..native }).await;

@@ -170,7 +170,7 @@ fn funding() -> Vec<Command> {
         Command::DeriveAddress { wallet: WALLET, derived },
     ];
     for coin in 0..COINS {
-        let deposit = DepositId::of(NETWORK, &outpoint(coin).to_string());
+        let deposit = DepositId::derive(NETWORK, &outpoint(coin).to_string());
         let seen = DepositSeen {
             wallet: WALLET,
             address: address.clone(),

@@ -163,7 +163,7 @@ impl InputResponse {
     fn spent(&self) -> Option<Destination> {
         if let Some(SpentResponse { script }) = &self.prevout {
             let script = hex::decode(&script.hex).ok()?;
-            return Destination::of_output(&script);
+            return Destination::from_output_script(&script);
         }
         let script = hex::decode(self.script.as_ref().map_or("", |script| &script.hex)).ok()?;
         let witness: Vec<_> =
@@ -257,7 +257,7 @@ mod tests {
     const HASH: &str = "6958dce1e800ad1ae807a6d54e2d954cae1bd347b255eb7f53d33b88d7cd172b";
 
     fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
-        super::read(response, &expected.into(), Chain::of(Network::LITECOIN_REGTEST).unwrap())
+        super::read(response, &expected.into(), Chain::for_network(Network::LITECOIN_REGTEST).unwrap())
     }
 
     fn response(vin: &str, vout: &str, confirmations: i64) -> Response {
@@ -303,7 +303,7 @@ mod tests {
             let transaction = json!({ "txid": HASH, "hex": raw, "vin": [], "vout": vout });
             let block =
                 json!({ "hash": HASH, "confirmations": 1, "height": 2, "rawtx": [transaction] });
-            let chain = Chain::of(Network::BITCOIN_CASH_REGTEST).unwrap();
+            let chain = Chain::for_network(Network::BITCOIN_CASH_REGTEST).unwrap();
             let response = serde_json::from_str(&block.to_string()).unwrap();
             let block = super::read(response, &HASH.into(), chain).ok()?.unwrap();
             Some(

@@ -597,7 +597,7 @@ fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
 fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
     let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
     holding.is_some_and(|holding| {
-        let deposit = state.deposits.get(&DepositId::of(holding.network, &outpoint.to_string()));
+        let deposit = state.deposits.get(&DepositId::derive(holding.network, &outpoint.to_string()));
         let is_coin = holding.funds.coins().is_ok_and(|coins| {
             coins.free.contains_key(outpoint)
                 || coins.reserved.values().any(|reserved| reserved.contains_key(outpoint))

@@ -183,7 +183,7 @@ async fn gap_after_scan(
     held: &[OnChainBalance],
     in_mempool: &OutPoint,
 ) -> Gap {
-    let genesis = Chain::of(LTC.network()).unwrap().genesis;
+    let genesis = Chain::for_network(LTC.network()).unwrap().genesis;
     let answers: Answers = vec![
         (in_mempool.txid.to_string().leak(), json!({})),
         ("getrawtransaction", json!({ "code": -5, "message": "No such mempool transaction" })),
@@ -245,7 +245,7 @@ fn an_unrecorded_utxo_is_a_difference_once_it_is_confirmed() {
 /// A deposit of 70.
 fn seen(asset: Asset) -> (Stream, DepositSeen) {
     let place = outpoint(9).to_string();
-    let deposit = DepositId::of(asset.network(), &place);
+    let deposit = DepositId::derive(asset.network(), &place);
     let seen = DepositSeen {
         wallet: WALLET,
         address: "rltc1qours".parse().unwrap(),
@@ -407,8 +407,8 @@ fn items_are_looked_for_wherever_they_are_expected() {
     for (account, client, asset) in [
         (ACCOUNT, client, ETH),
         (of_other, other, ETH),
-        (AccountId::of(client, seventh), client, seventh),
-        (AccountId::of(client, item("ethereum/bayc#7")), client, item("ethereum/bayc#7")),
+        (AccountId::derive(client, seventh), client, seventh),
+        (AccountId::derive(client, item("ethereum/bayc#7")), client, item("ethereum/bayc#7")),
     ] {
         book.put(Stream::Account(account), AccountEvent::from(Opened { client, asset }));
     }

@@ -166,7 +166,7 @@ pub(super) async fn why_unsupported(
     node: &EthereumNode,
     token: &Token,
 ) -> Result<Option<&'static str>, NodeError> {
-    if MovedToken::of(&token.id, None) != Some(MovedToken::Erc20) {
+    if MovedToken::from_id(&token.id, None) != Some(MovedToken::Erc20) {
         return Ok(None);
     }
     // Any account will do, because only the shape of the return data matters.
@@ -202,7 +202,7 @@ pub(super) async fn balance(
     account: &Address,
     height: u64,
 ) -> Result<Option<Amount>, NodeError> {
-    let moved = MovedToken::of(&token.id, item);
+    let moved = MovedToken::from_id(&token.id, item);
     let owner = account.as_str().parse::<EvmAddress>();
     let owner =
         owner.map_err(|error| node.rpc.malformed("eth_call", &format!("{account}: {error}")))?;

@@ -188,7 +188,7 @@ async fn optimisms_fees_come_from_its_gas_price_oracle() {
         let data = format!("\"0x{selector}{}\"", words(&[argument]));
         answers.push((data.leak(), json!(format!("0x{}", words(&[fee])))));
     }
-    let chain = strongroom_chains::ethereum::Chain::of(Network::OPTIMISM).unwrap();
+    let chain = strongroom_chains::ethereum::Chain::for_network(Network::OPTIMISM).unwrap();
     let node = crate::EthereumNode::new(serve(answers).await, chain).unwrap();
     assert_eq!(node.fee_suggestion().await.unwrap().other_costs, 507);
 }

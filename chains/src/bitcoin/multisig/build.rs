@@ -74,12 +74,12 @@ pub(super) fn build_with(
 
 impl UnsignedTx {
     /// The transaction that cosigners sign for a text (BIP 322). No chain accepts it.
-    pub fn of_message(sender: Sender<'_>, text: &str) -> Result<Self, TransactionError> {
-        let descriptor = CosignerSet::of_key(sender.key).map_err(bad)?.descriptor;
-        Self::of_text(Chain::of(sender.network)?, descriptor, sender.from, text).map_err(bad)
+    pub fn for_message(sender: Sender<'_>, text: &str) -> Result<Self, TransactionError> {
+        let descriptor = CosignerSet::from_key(sender.key).map_err(bad)?.descriptor;
+        Self::for_text(Chain::for_network(sender.network)?, descriptor, sender.from, text).map_err(bad)
     }
 
-    pub(super) fn of_text(
+    pub(super) fn for_text(
         chain: &'static Chain,
         descriptor: Descriptor,
         path: AddressPath,

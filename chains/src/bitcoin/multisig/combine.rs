@@ -82,7 +82,7 @@ impl UnsignedTx {
     ) -> Result<Vec<SigningPayload>, DecodeError> {
         self.check_paths(owns)?;
         let each = self.spent.iter().zip(self.digests());
-        Ok(each.map(|(spent, hash)| SigningPayload::of_hash(Some(spent.path), hash)).collect())
+        Ok(each.map(|(spent, hash)| SigningPayload::from_hash(Some(spent.path), hash)).collect())
     }
 
     /// Whether `signature` is that of the cosigner at `place` for this input. `digests` is the

@@ -56,7 +56,7 @@ pub const fn shape_of(protocol: Protocol) -> Option<ScriptType> {
 impl CosignerSet {
     /// Builds the descriptor at the end of a ceremony, from the keys that its participants published, and those
     /// of the requested cosigners.
-    pub fn of(
+    pub fn from_ceremony(
         plan: &CeremonyPlan,
         published: &BTreeMap<SignerId, Bytes>,
         cosigners: &[Cosigner],
@@ -81,8 +81,8 @@ impl CosignerSet {
     }
 
     /// Builds the descriptor of an existing key again, and compares it with the one in the log.
-    pub fn of_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
-        let places = Self::of(&active.plan, &active.expressions, &active.cosigners)?;
+    pub fn from_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
+        let places = Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
         if places.descriptor.to_string().as_bytes() == active.public_package.as_slice() {
             Ok(places)
         } else {
@@ -128,7 +128,7 @@ pub(in super::super) fn of_wallet(
     unsigned: &Bytes,
 ) -> Result<UnsignedTx, TransactionError> {
     let unsigned = UnsignedTx::parse(chain, unsigned.as_slice()).map_err(bad)?;
-    if *unsigned.descriptor() != CosignerSet::of_key(key).map_err(bad)?.descriptor {
+    if *unsigned.descriptor() != CosignerSet::from_key(key).map_err(bad)?.descriptor {
         return Err(bad("the transaction has another descriptor than the wallet"));
     }
     Ok(unsigned)

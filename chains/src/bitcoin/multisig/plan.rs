@@ -32,7 +32,7 @@ impl Selected {
         quote: &crate::TxParams,
     ) -> Result<Self, PlanError> {
         let fees: BitcoinTxParams = quote.read()?;
-        let descriptor = CosignerSet::of_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
+        let descriptor = CosignerSet::from_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
         let plan = select_utxos(payer, request, descriptor.input_weight(), fees)?;
         Ok(Self { descriptor, plan })
     }
@@ -49,7 +49,7 @@ impl Selected {
         request: &TransferRequest,
         previous: &BTreeMap<OutPoint, Bytes>,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let chain = Chain::of(request.intent.network())?;
+        let chain = Chain::for_network(request.intent.network())?;
         let previous = |outpoint: &OutPoint| previous.get(outpoint).cloned();
         let built = build(chain, &self.descriptor, &request.intent, &self.plan, CHANGE, previous);
         let unsigned = built.map_err(|error| {

@@ -42,7 +42,7 @@ fn addresses_match_the_specification() {
             Destination::P2sh32(long),
         ),
     ] {
-        let chain = Chain { hrp: prefix, ..*Chain::of(NETWORK).unwrap() };
+        let chain = Chain { hrp: prefix, ..*Chain::for_network(NETWORK).unwrap() };
         let text = format!("{prefix}:{digits}");
         assert_eq!(destination.address(&chain).unwrap().as_str(), text);
         for spelling in [text.as_str(), digits, &text.to_uppercase()] {
@@ -102,7 +102,7 @@ fn each_kind_of_invalid_address_has_its_own_error() {
 
 #[test]
 fn a_segwit_destination_has_no_address() {
-    let chain = Chain::of(NETWORK).unwrap();
+    let chain = Chain::for_network(NETWORK).unwrap();
     for segwit in [Destination::P2wpkh([9; 20]), Destination::P2wsh([9; 32])] {
         assert!(segwit.address(chain).is_err());
         assert_eq!(crate::bitcoin::address_of_script(chain, segwit.script().as_bytes()), None);
@@ -165,7 +165,7 @@ struct Other {
 
 impl PaymentVector {
     fn build(&self) -> UnsignedTx {
-        let chain = Chain::of(Network::BITCOIN_CASH_REGTEST).unwrap();
+        let chain = Chain::for_network(Network::BITCOIN_CASH_REGTEST).unwrap();
         let coin = |coin: &CoinVector| {
             let outpoint = OutPoint { txid: coin.txid.as_str().into(), vout: coin.vout };
             Utxo::new(outpoint, sats(coin.amount), deposit(coin.vout))
@@ -244,7 +244,7 @@ proptest! {
         at in any::<Index>(),
         typed in proptest::char::range('0', 'z'),
     ) {
-        let chain = Chain::of(NETWORK).unwrap();
+        let chain = Chain::for_network(NETWORK).unwrap();
         let address = to.address(chain).unwrap();
         prop_assert_eq!(Destination::parse(chain, address.as_str()), Ok(to));
         prop_assert_eq!(Destination::from_script(&to.script()), Some(to));

@@ -46,7 +46,7 @@ fn bip_322_signatures_verify_as_published() {
 fn bip_322_transactions_have_the_published_ids() {
     for vector in published()["hashes"].as_array().unwrap() {
         let field = |name: &str| vector[name].as_str().unwrap();
-        let chain = Chain::of(Network::BITCOIN).unwrap();
+        let chain = Chain::for_network(Network::BITCOIN).unwrap();
         let script = Destination::parse(chain, field("address")).unwrap().script();
         let (transaction, _) = to_sign(script, field("message"));
         assert_eq!(transaction.compute_txid().to_string(), field("to_sign_tx_hash"));
@@ -58,7 +58,7 @@ fn bip_322_transactions_have_the_published_ids() {
 /// Signers refuse its version, even if a server calls it a payment of the wallet.
 #[test]
 fn what_a_key_signs_for_a_text_is_no_payment() {
-    let chain = Chain::of(Network::BITCOIN).unwrap();
+    let chain = Chain::for_network(Network::BITCOIN).unwrap();
     let key = public_key(deposit(0));
     let (transaction, spent) = to_sign(Destination::p2tr(&key).unwrap().script(), "text");
     let mut psbt = Psbt::from_unsigned_tx(transaction).unwrap();
@@ -81,8 +81,8 @@ proptest! {
         items in vec(vec(any::<u8>(), 0..3), 0..4),
         script in vec(select(OPCODES), 0..12),
     ) {
-        let chain = Chain::of(Network::BITCOIN).unwrap();
-        let address = Destination::P2wsh(Digest::of(&script).0).address(chain).unwrap();
+        let chain = Chain::for_network(Network::BITCOIN).unwrap();
+        let address = Destination::P2wsh(Digest::sha256(&script).0).address(chain).unwrap();
         let items: Vec<_> = items.into_iter().chain([script]).collect();
         let signature = encode_witness(&Witness::from_slice(&items));
         // It may even be valid, because some scripts need no key.

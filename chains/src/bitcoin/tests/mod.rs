@@ -33,7 +33,7 @@ pub(crate) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, ind
 
 impl TestWallet {
     pub(crate) fn on(network: Network) -> Self {
-        let chain = Chain::of(network).unwrap();
+        let chain = Chain::for_network(network).unwrap();
         let deposits = (0..8).map(deposit);
         let owned = deposits.chain([CHANGE]).map(|path| (address(chain, path), path)).collect();
         Self { chain, owned }
@@ -144,12 +144,12 @@ pub(crate) const fn deposit(index: u32) -> AddressPath {
 pub(crate) fn coin(number: u32, units: u64) -> Utxo {
     let path = deposit(number % 8);
     let outpoint =
-        OutPoint { txid: hex::encode(Digest::of(&number.to_be_bytes()).0).into(), vout: number };
+        OutPoint { txid: hex::encode(Digest::sha256(&number.to_be_bytes()).0).into(), vout: number };
     Utxo::new(outpoint, sats(units), path)
 }
 
 fn keypair(path: AddressPath) -> Keypair {
-    let secret = Digest::of(format!("a public secret: {path}").as_bytes());
+    let secret = Digest::sha256(format!("a public secret: {path}").as_bytes());
     let secret = SecretKey::from_slice(&secret.0).unwrap();
     Keypair::from_secret_key(&SIGNING, &secret)
 }

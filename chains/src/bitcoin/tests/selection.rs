@@ -5,7 +5,7 @@ use super::*;
 use crate::bitcoin::SelectionError;
 
 fn bitcoin() -> &'static Chain {
-    Chain::of(Network::BITCOIN).unwrap()
+    Chain::for_network(Network::BITCOIN).unwrap()
 }
 
 const TO: Destination = Destination::P2wpkh([9; 20]);

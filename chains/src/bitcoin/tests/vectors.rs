@@ -59,7 +59,7 @@ fn bip_86_and_bip_341_addresses_are_as_published() {
         let destination = Destination::p2tr(&compressed(internal)).unwrap();
         assert_eq!(hex::encode(destination.script().as_bytes()), script);
         assert_eq!(
-            destination.address(Chain::of(Network::BITCOIN).unwrap()).unwrap().as_str(),
+            destination.address(Chain::for_network(Network::BITCOIN).unwrap()).unwrap().as_str(),
             address
         );
         let by_network = crate::address_of(Network::BITCOIN, &compressed(internal)).unwrap();
@@ -128,7 +128,7 @@ fn litecoin_addresses_match_litecoin_core() {
             "00143c0b3c206ed6ddd0fb9705e274a820e879901c12",
         ),
     ] {
-        let chain = Chain::of(network).unwrap();
+        let chain = Chain::for_network(network).unwrap();
         let destination = Destination::parse(chain, address).unwrap();
         assert_eq!(hex::encode(destination.script().as_bytes()), script);
         let script = ScriptBuf::from_hex(script).unwrap();
@@ -139,8 +139,8 @@ fn litecoin_addresses_match_litecoin_core() {
 
 #[test]
 fn an_old_litecoin_script_address_is_refused_with_the_new_one() {
-    let chain = Chain::of(Network::LITECOIN).unwrap();
-    let bitcoin = Chain::of(Network::BITCOIN).unwrap();
+    let chain = Chain::for_network(Network::LITECOIN).unwrap();
+    let bitcoin = Chain::for_network(Network::BITCOIN).unwrap();
     let old = Destination::P2sh([5; 20]).address(bitcoin).unwrap();
     let right = Destination::P2sh([5; 20]).address(chain).unwrap();
     assert!(old.as_str().starts_with('3') && right.as_str().starts_with('M'));
@@ -163,7 +163,7 @@ fn the_dust_limit_matches_bitcoin_core() {
         (Destination::P2tr(point.unwrap().serialize()), 330),
     ] {
         let script = destination.script();
-        let limit_on = |network| super::super::dust_limit(Chain::of(network).unwrap(), &script);
+        let limit_on = |network| super::super::dust_limit(Chain::for_network(network).unwrap(), &script);
         assert_eq!(limit_on(Network::BITCOIN), Some(limit));
         assert_eq!(limit_on(Network::LITECOIN), Some(limit * 10));
     }

@@ -38,7 +38,7 @@ fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
     let own = key_address(&withdrawal.key, NETWORK, AddressPath::OWN).unwrap();
     let call = write_call(&withdrawal.intent, &own, &withdrawal.tokens).unwrap();
     let gas = Gas { limit: u64::MAX, max_fee: 40, max_priority_fee: 2 };
-    let empty = Eip1559Fields::empty(Chain::of(NETWORK).unwrap(), call.contract, 7, gas);
+    let empty = Eip1559Fields::empty(Chain::for_network(NETWORK).unwrap(), call.contract, 7, gas);
     Eip1559Fields { input: call.data, value: call.wei, ..empty }
 }
 
@@ -110,7 +110,7 @@ fn the_longest_calls_fit_into_a_transaction() {
         format!("f(int8[] [0{}])", ", 0".repeat(162)),
     ] {
         let bytes = honest_transaction(&calling(&function)).encode();
-        UnsignedTx::parse(Chain::of(NETWORK).unwrap(), &bytes).unwrap();
+        UnsignedTx::parse(Chain::for_network(NETWORK).unwrap(), &bytes).unwrap();
     }
 }
 

@@ -61,7 +61,7 @@ pub(super) fn keyed(wallet: &TestWallet, units: u128, key: &str, body: &str) -> 
     let idempotency = Some(IdempotencyKey {
         caller: "tester".to_owned(),
         key: key.to_owned(),
-        request_sha256: Digest::of(body.as_bytes()),
+        request_sha256: Digest::sha256(body.as_bytes()),
     });
     Request { idempotency, ..withdrawal(wallet, units) }
 }

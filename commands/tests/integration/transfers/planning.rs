@@ -48,7 +48,7 @@ fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
         internal: None,
         batch_role: strongroom_domain::transfer::BatchRole::Alone,
     };
-    (bus.read(|state| Payer::of(state, &request)).unwrap(), request)
+    (bus.read(|state| Payer::from_state(state, &request)).unwrap(), request)
 }
 
 type Plan = (PlannedTx, Spends);
@@ -62,7 +62,7 @@ fn plan(bus: &Bus, intent: &Intent, fees: impl Serialize) -> Result<Plan, PlanEr
 fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> Amount {
     let (planned, _) = plan;
     let (mut holding, key) = bus.read(|state| {
-        let context = WalletContext::of(state, wallet.id).unwrap();
+        let context = WalletContext::from_state(state, wallet.id).unwrap();
         (context.holding.clone(), context.key.clone())
     });
     let family = planner(wallet.network).unwrap();

@@ -15,7 +15,7 @@ async fn a_shortfall_raises_an_alarm_until_a_deposit_covers_it() {
     // A payment and its fee hold 800.
     bus.withdraw(&wallet, 700, 100).await;
     assert!(job.items().is_empty());
-    let deposit = DepositId::of(wallet.network, txid(1).as_str());
+    let deposit = DepositId::derive(wallet.network, txid(1).as_str());
     bus.run(Command::ReorganiseDeposit { deposit }).await;
     assert_eq!(job.items(), [wallet.account]);
     let Ok(Next::Wait(wait)) = job.step(&wallet.account, &mut ()).await else { panic!("no alarm") };

@@ -45,7 +45,7 @@ fn words_and_seeds_match_bip_39() {
     let mut count = 0;
     for row in rows.lines() {
         let [entropy, words, seed] = row.split('|').collect::<Vec<_>>().try_into().unwrap();
-        let made = SeedPhrase::of(&bytes(entropy)).unwrap();
+        let made = SeedPhrase::from_entropy(&bytes(entropy)).unwrap();
         assert_eq!(made.to_text().expose(), words);
         let read = SeedPhrase::parse(&text(words)).unwrap();
         assert_eq!(hex::encode(read.entropy().expose()), entropy);
@@ -72,12 +72,12 @@ fn a_word_that_is_wrong_missing_or_unknown_is_refused() {
     assert_eq!(SeedPhrase::parse(&text(&abandon(11))).err(), Some(SeedPhraseError::Count(11)));
     let unknown = format!("{} abundon {}", abandon(4), abandon(7));
     assert_eq!(SeedPhrase::parse(&text(&unknown)).err(), Some(SeedPhraseError::Unknown(5)));
-    assert_eq!(SeedPhrase::of(&Secret::new(vec![0; 31])).err(), Some(SeedPhraseError::Entropy(31)));
+    assert_eq!(SeedPhrase::from_entropy(&Secret::new(vec![0; 31])).err(), Some(SeedPhraseError::Entropy(31)));
 }
 
 #[test]
 fn a_single_wrong_word_is_found() {
-    let right = SeedPhrase::of(&Secret::new(vec![7; 32])).unwrap().to_text();
+    let right = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap().to_text();
     let fits = |entropy: &Secret| entropy.expose() == [7; 32];
     for place in [0, 11, 23] {
         let mut words: Vec<&str> = right.expose().split(' ').collect();
@@ -95,7 +95,7 @@ fn a_single_wrong_word_is_found() {
 fn a_wrong_word_is_found_in_words_of_every_length() {
     for bytes in [16, 20, 24, 28, 32] {
         let secret = vec![0xa7; bytes];
-        let right = SeedPhrase::of(&Secret::new(secret.clone())).unwrap().to_text();
+        let right = SeedPhrase::from_entropy(&Secret::new(secret.clone())).unwrap().to_text();
         let mut words: Vec<&str> = right.expose().split(' ').collect();
         words[5] = "abundon";
         let fits = |entropy: &Secret| entropy.expose() == secret;

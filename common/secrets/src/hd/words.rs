@@ -41,7 +41,7 @@ pub fn check_words(hash: &[u8; 32]) -> String {
 pub struct SeedPhrase(Mnemonic);
 
 impl SeedPhrase {
-    pub fn of(entropy: &Secret) -> Result<Self, SeedPhraseError> {
+    pub fn from_entropy(entropy: &Secret) -> Result<Self, SeedPhraseError> {
         Mnemonic::from_entropy(entropy.expose())
             .map(Self)
             .map_err(|_size| SeedPhraseError::Entropy(entropy.len()))

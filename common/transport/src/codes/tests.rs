@@ -43,8 +43,8 @@ fn photographed(content: Content, text: &str) -> String {
 fn data_arrives_although_every_third_code_was_missed() {
     for content in [Content::Ours, Content::Psbt] {
         let data = noise(2_000);
-        let mut codes = AnimatedQr::of(content, &data).unwrap();
-        let mut scan = Scan::of(content);
+        let mut codes = AnimatedQr::new(content, &data).unwrap();
+        let mut scan = Scan::new(content);
         let joined = (1..200).find_map(|number| {
             let text = codes.next_text().unwrap();
             if number % 3 == 0 {
@@ -66,7 +66,7 @@ fn a_psbt_is_shown_and_read_as_hardware_wallets_do() {
         adaeaeaeaezmzmzmzmaojopkwtayaeaeaeaecmaebbtphhdnjstiambdassoloimwmlyhygdnlcatnbggtaevyyk\
         ahaeaeaeaecmaebbaeplptoevwwtyakoonlourgofgvsjydpcaltaemyaeaeaeaeaeaeaeaeaebkgdcarh";
     let shown = format!("ur:crypto-psbt/{published}");
-    let psbt = Scan::of(Content::Psbt).take(&shown.to_ascii_uppercase()).unwrap().unwrap();
+    let psbt = Scan::new(Content::Psbt).take(&shown.to_ascii_uppercase()).unwrap().unwrap();
     assert!(psbt.len() == 167 && psbt.starts_with(b"psbt\xff"), "{psbt:?}");
     let packed = Content::Psbt.pack(&psbt).unwrap();
     assert_eq!(ur::encode(&packed, &ur::Type::Custom("crypto-psbt")), shown);
@@ -96,7 +96,7 @@ fn codes_are_shown_until_somebody_ends_it() {
 #[test]
 fn a_code_from_an_old_screen_does_not_spoil_the_new_codes() {
     let [mut old, mut new] =
-        [900, 901].map(|length| AnimatedQr::of(Content::Ours, &noise(length)).unwrap());
+        [900, 901].map(|length| AnimatedQr::new(Content::Ours, &noise(length)).unwrap());
     let mut scan = Scan::default();
     for codes in [&mut old, &mut new] {
         assert!(scan.take(&codes.next_text().unwrap()).unwrap().is_none());
@@ -110,7 +110,7 @@ fn a_code_from_an_old_screen_does_not_spoil_the_new_codes() {
 
 #[test]
 fn other_texts_and_too_much_data_are_refused() {
-    let text = AnimatedQr::of(Content::Ours, b"short").unwrap().next_text().unwrap();
+    let text = AnimatedQr::new(Content::Ours, b"short").unwrap().next_text().unwrap();
     for foreign in [
         "",
         "https://example.com",
@@ -125,6 +125,6 @@ fn other_texts_and_too_much_data_are_refused() {
     assert_eq!(Scan::default().take(&zbarcam).unwrap().unwrap(), b"short");
     let wrong = text.replace("/1-1/", "/1-1/AE");
     assert!(matches!(Scan::default().take(&wrong), Err(CodeError::Misread)));
-    let much = AnimatedQr::of(Content::Ours, &noise(MAX_PARTS * Content::Ours.part() + 1));
+    let much = AnimatedQr::new(Content::Ours, &noise(MAX_PARTS * Content::Ours.part() + 1));
     assert!(matches!(much, Err(CodeError::TooMuch { .. })));
 }

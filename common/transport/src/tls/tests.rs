@@ -28,13 +28,13 @@ fn server() -> ServerConfig {
 
 /// A client with the right key and other cryptography.
 fn client_with(provider: CryptoProvider) -> ClientConfig {
-    let builder = client_builder(PeerVerifier::of_keys(provider, |_| true)).unwrap();
+    let builder = client_builder(PeerVerifier::for_keys(provider, |_| true)).unwrap();
     builder.with_client_cert_resolver(client().client_auth_cert_resolver)
 }
 
 /// A server with the right key and other cryptography.
 fn server_with(provider: CryptoProvider) -> ServerConfig {
-    let builder = server_builder(PeerVerifier::of_keys(provider, |_| true)).unwrap();
+    let builder = server_builder(PeerVerifier::for_keys(provider, |_| true)).unwrap();
     builder.with_cert_resolver(server().cert_resolver)
 }
 

@@ -49,7 +49,7 @@ impl Policy {
         let Some(source) = &self.prices else {
             return Err("the policy names no source of prices".to_owned());
         };
-        let newest = prices.of(asset).filter(|quote| quote.currency == source.currency);
+        let newest = prices.get(asset).filter(|quote| quote.currency == source.currency);
         let Some(quote) = newest else {
             return Err(format!("there is no price of {asset} in {}", source.currency));
         };

@@ -34,7 +34,7 @@ pub struct LintFinding {
 impl LintFinding {
     /// About a token that can be mistaken for another one. Always `Some`, because every symbol
     /// makes a label.
-    pub fn of_token(token: Asset, reason: String) -> Option<Self> {
+    pub fn for_token(token: Asset, reason: String) -> Option<Self> {
         let rule = Label::try_from(format!("token-{}", token.symbol().to_lowercase())).ok()?;
         Some(Self { rule, kind: FindingKind::Similar, reason })
     }
@@ -127,7 +127,7 @@ fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
                 "{asset} can be mistaken for {other}: compare the whole id {} with its issuer's page",
                 token.id
             );
-            findings.extend(LintFinding::of_token(*asset, reason));
+            findings.extend(LintFinding::for_token(*asset, reason));
         }
     }
     findings

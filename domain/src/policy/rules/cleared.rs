@@ -178,7 +178,7 @@ impl Policy {
             Some(Threshold::Amount { asset, units }) => asset == paid && seen.amount > units,
             // The newest price counts, however old it is. Without one the rule applies.
             Some(Threshold::Value { minor_units }) => {
-                let quote = prices.of(seen.asset);
+                let quote = prices.get(seen.asset);
                 let value =
                     quote.and_then(|quote| self.value(seen.asset, seen.amount, quote.minor_units));
                 value.is_none_or(|value| value > minor_units)

@@ -138,7 +138,7 @@ fn describe_programs(
 fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> Message {
     Message::default()
         .line(phrase!("  ed25519 {}", ed25519))
-        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::of(ml_dsa_44.as_slice())))
+        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::sha256(ml_dsa_44.as_slice())))
 }
 
 /// Lists what is gone, what is new and what stays.

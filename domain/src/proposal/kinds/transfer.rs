@@ -98,7 +98,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
 fn invoice_lines(PaymentRequest { text, id, expires_at }: &PaymentRequest) -> Message {
     Message::default()
         .field("Invoice:", phrase!("valid until {}, payment hash {}", expires_at, id))
-        .field("Invoice text:", phrase!("SHA-256 {}", Digest::of(text.as_bytes())))
+        .field("Invoice text:", phrase!("SHA-256 {}", Digest::sha256(text.as_bytes())))
 }
 
 /// Returns the function, and each value that the maker has chosen. These are indented, so none can pass for another line.

@@ -152,7 +152,7 @@ impl FullSubtree {
     pub(crate) fn tile(self, size: u64) -> Option<Tile> {
         let level = u8::try_from(self.height / TILE_HEIGHT).ok()?;
         let first = self.index.checked_shl(self.height % TILE_HEIGHT)?;
-        Tile::of(level, first >> TILE_HEIGHT, size)
+        Tile::in_tree(level, first >> TILE_HEIGHT, size)
     }
 
     pub(crate) fn hash(self, size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {

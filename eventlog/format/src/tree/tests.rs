@@ -130,7 +130,7 @@ fn altered(proof: &[Digest]) -> Vec<Vec<Digest>> {
 
 #[test]
 fn the_empty_tree_has_the_hash_of_nothing() {
-    assert_eq!(TreeHead::EMPTY.root, crate::Digest::of(b""));
+    assert_eq!(TreeHead::EMPTY.root, crate::Digest::sha256(b""));
     assert_eq!(Frontier::new().head(), TreeHead::EMPTY);
     assert_eq!(root(0, &Tiles::new()).unwrap(), TreeHead::EMPTY.root);
     assert_eq!(root_tiles(0), []);
@@ -272,13 +272,13 @@ fn a_wider_tile_replaces_a_narrower_one() {
 #[test]
 fn tiles_match_the_specification() {
     // C2SP tlog-tiles, "Partial Tiles": a tree with 70,000 leaves.
-    let width = |level, index| Tile::of(level, index, 70_000).map(|tile| tile.width);
+    let width = |level, index| Tile::in_tree(level, index, 70_000).map(|tile| tile.width);
     assert_eq!((width(0, 272), width(0, 273), width(0, 274)), (Some(256), Some(112), None));
     assert_eq!((width(1, 0), width(1, 1), width(1, 2)), (Some(256), Some(17), None));
     assert_eq!((width(2, 0), width(2, 1), width(3, 0)), (Some(1), None, None));
-    assert_eq!(Tile::of(1, 0, 256), Some(Tile { level: 1, index: 0, width: 1 }));
+    assert_eq!(Tile::in_tree(1, 0, 256), Some(Tile { level: 1, index: 0, width: 1 }));
     assert_eq!(Tile { level: 1, index: 1, width: 17 }.leaves(), Some((65_536, 65_536 + 17 * 256)));
-    assert_eq!((Tile::of(8, 0, u64::MAX), Tile::of(0, u64::MAX, u64::MAX)), (None, None));
+    assert_eq!((Tile::in_tree(8, 0, u64::MAX), Tile::in_tree(0, u64::MAX, u64::MAX)), (None, None));
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub struct TileError;
 
 impl Tile {
     /// The tile in a tree of `size` leaves. `None` if that tree has no hash in it.
-    pub fn of(level: u8, index: u64, size: u64) -> Option<Self> {
+    pub fn in_tree(level: u8, index: u64, size: u64) -> Option<Self> {
         let hashes = size.checked_shr(TILE_HEIGHT.checked_mul(u32::from(level))?)?;
         let first = index.checked_mul(u64::from(TILE_WIDTH))?;
         let remaining = hashes.checked_sub(first)?.min(u64::from(TILE_WIDTH));

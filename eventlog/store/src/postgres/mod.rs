@@ -69,7 +69,7 @@ impl PostgresLog {
 
     /// Checks the URL and the password file, without connecting.
     pub fn check_location(url: &str, options: &StoreOptions) -> Result<(), OpenError> {
-        Target::of_each_host(url, options).map(drop)
+        Target::for_each_host(url, options).map(drop)
     }
 
     /// The number of commits since the log was opened. Several appends can share one.

@@ -90,7 +90,7 @@ pub(crate) async fn outcomes(
     };
     let rows = query.fetch_all(db).await?;
     let read =
-        |row: &PgRow| Ok(RawOutcome::of(row.try_get(3)?, row.try_get(4)?, outcome_from_row(row)?));
+        |row: &PgRow| Ok(RawOutcome::from_stored(row.try_get(3)?, row.try_get(4)?, outcome_from_row(row)?));
     rows.iter().map(read).collect()
 }
 

@@ -65,14 +65,14 @@ impl Target {
     /// It stays with this host, because readers must see what the sequencer wrote. After a failover the log stops, and is
     /// opened again.
     pub(crate) async fn find(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
-        match <[Self; 1]>::try_from(Self::of_each_host(url, options)?) {
+        match <[Self; 1]>::try_from(Self::for_each_host(url, options)?) {
             Ok([target]) => Ok(target),
             Err(targets) => find_primary(targets).await,
         }
     }
 
     /// Parses the URL, and reads the password from its file, without connecting.
-    pub(crate) fn of_each_host(url: &str, options: &StoreOptions) -> Result<Vec<Self>, OpenError> {
+    pub(crate) fn for_each_host(url: &str, options: &StoreOptions) -> Result<Vec<Self>, OpenError> {
         match url.parse::<LogLocation>().map_err(|error| OpenError::Refused(error.to_string()))? {
             LogLocation::Postgres(_) => {}
             LogLocation::Sqlite(_) | LogLocation::Kurrent(_) => {

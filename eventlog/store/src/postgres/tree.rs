@@ -28,7 +28,7 @@ async fn hashes(
     tile: Tile,
     durable: Position,
 ) -> Result<Vec<Digest>, ReadError> {
-    match TileSource::of(tile, durable)? {
+    match TileSource::for_tile(tile, durable)? {
         TileSource::LeafTile { index, width } => {
             let sql = "SELECT hashes FROM strongroom_log.leaf_tiles WHERE number = $1";
             let stored: Option<Vec<u8>> =

@@ -80,7 +80,7 @@ pub(crate) fn outcomes(db: &Connection, after: Position) -> Result<Vec<RawOutcom
     ))?;
     let outcomes = statement.query_and_then([integer(after.get())], |row| {
         let stored = sql::stored_outcome(row.try_into()?)?;
-        Ok(RawOutcome::of(row.get(3)?, row.get(4)?, stored))
+        Ok(RawOutcome::from_stored(row.get(3)?, row.get(4)?, stored))
     })?;
     outcomes.collect()
 }

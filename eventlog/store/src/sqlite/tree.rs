@@ -45,7 +45,7 @@ pub(crate) fn tiles(
 }
 
 fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>, ReadError> {
-    match TileSource::of(tile, durable)? {
+    match TileSource::for_tile(tile, durable)? {
         TileSource::LeafTile { index, width } => {
             let stored: Option<Vec<u8>> = db
                 .prepare_cached(LEAF_TILE)?

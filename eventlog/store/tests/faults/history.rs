@@ -215,7 +215,7 @@ impl History {
         let idempotency = keyed.then(|| Idempotency {
             caller: format!("caller:{}", id % 3),
             key: format!("key-{id}"),
-            request_sha256: Digest::of(&id.to_be_bytes()),
+            request_sha256: Digest::sha256(&id.to_be_bytes()),
             outcome: format!("answer to {id}").into_bytes(),
         });
         Append { idempotency, ..append_payloads(head, payloads) }
@@ -326,7 +326,7 @@ impl History {
         match self.random.below(4) {
             0 => {}
             1 => {
-                let other = Digest::of(b"another body");
+                let other = Digest::sha256(b"another body");
                 append.idempotency.as_mut().unwrap().request_sha256 = other;
                 if self.model.stored(&append).is_none() {
                     return Ok(());

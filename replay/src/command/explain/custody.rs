@@ -96,7 +96,7 @@ impl Story for CustodyStory {
             _ => return None,
         };
         let label =
-            labelled.and_then(|labelled| state.labels.of(labelled)).map(ToString::to_string);
+            labelled.and_then(|labelled| state.labels.get(labelled)).map(ToString::to_string);
         Some(SubjectState { state: name, label, waiting: None })
     }
 }

@@ -34,7 +34,7 @@ impl Narrator<'_> {
     }
 
     pub(super) fn label_and_id(self, labelled: LabelTarget) -> String {
-        match self.state.labels.of(labelled) {
+        match self.state.labels.get(labelled) {
             Some(label) => format!("\"{label}\" ({})", labelled.id()),
             None => labelled.id(),
         }

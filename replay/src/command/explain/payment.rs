@@ -232,7 +232,7 @@ impl PaymentNarrator<'_> {
     /// The transaction's id, if signatures don't change it. Cosigners without a network compare it
     /// with what their device shows.
     fn transaction_id(&self, attempt: &AttemptAuthorised) -> Option<String> {
-        let wallet = WalletContext::of(self.narrator.state, self.intent.wallet).ok()?;
+        let wallet = WalletContext::from_state(self.narrator.state, self.intent.wallet).ok()?;
         let family = family(self.intent.network()).ok()?;
         let id = family.decode(&wallet, &attempt.unsigned).ok()?.id?;
         Some(format!("Signers see transaction {id}."))

@@ -85,7 +85,7 @@ fn export(
 
     // Each subject whose data is kept with the client's gets a folder, with its documents as files and the messages
     // about its payments.
-    let client = store.of_client(case.client)?;
+    let client = store.subjects_of(case.client)?;
     for subject in &client {
         store.export_for_authority(*subject, &out.join(subject.to_string()))?;
     }

@@ -129,7 +129,7 @@ fn client_data(
     records.sort_by(|first, second| second.cmp(first));
     let left_out = records.len().saturating_sub(MAX_SHOWN);
     records.truncate(MAX_SHOWN);
-    let mut around = store.of_client(client)?;
+    let mut around = store.subjects_of(client)?;
     around.retain(|other| *other != id);
     around.truncate(MAX_SHOWN);
     Ok(Some(ClientData { id, status, people, around, records, left_out }))

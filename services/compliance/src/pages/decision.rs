@@ -160,7 +160,7 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
         if hindrance.is_some() && answers.approvals.contains_key(&officer.person) {
             hindrance = Some("You have signed.".to_owned());
         }
-        let sha256 = Digest::of(text.as_bytes());
+        let sha256 = Digest::sha256(text.as_bytes());
         let signed_by = signed_by.collect();
         let ending = if let Subject::Withhold(withhold) = &answers.opened.subject {
             Some(withhold.ending)

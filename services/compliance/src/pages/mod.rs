@@ -123,7 +123,7 @@ impl FromRequestParts<Site> for Officer {
 
 impl Officer {
     fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
-        Page::of_compliance(title, main, SECTIONS, here, self.person)
+        Page::for_compliance(title, main, SECTIONS, here, self.person)
     }
 
     /// Sends a request to the custody server, and returns its answer.
@@ -196,7 +196,7 @@ async fn authenticate(
 ) -> Result<Response, Problem> {
     let (mut parts, body) = request.into_parts();
     let sign_in = &site.entrance.sign_in;
-    let peer = Peer::of(socket, &parts.headers, sign_in.proxies())?;
+    let peer = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
     parts.extensions.insert(peer);
     if let Some((current, caller)) = sign_in.by_session(&parts.headers, peer.0).await? {
         let is_own = [Method::GET, Method::HEAD].contains(&parts.method)

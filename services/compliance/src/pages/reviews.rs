@@ -74,7 +74,7 @@ impl WaitingPayment {
         let (known_as, _) = people(&site.desk.store, client.into())?;
         let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
         let label =
-            |state: &State| state.labels.of(LabelTarget::Client(client)).map(ToString::to_string);
+            |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);
         let shown = legal_name.or_else(|| site.custody.read(label));
         Ok(name(&shown.unwrap_or_default(), &client.to_string()))
     }
@@ -97,7 +97,7 @@ pub(super) fn waiting_payment(
     if checks.is_empty() {
         return None;
     }
-    Some(WaitingPayment { details: Payment::of(state, &about)?, about, checks })
+    Some(WaitingPayment { details: Payment::from_state(state, &about)?, about, checks })
 }
 
 /// A check in the words of officers.

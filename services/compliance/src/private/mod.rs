@@ -295,7 +295,7 @@ impl Store {
     }
 
     /// Returns the subjects whose data is kept as long as the client's.
-    pub fn of_client(&self, client: ClientId) -> Result<Vec<SubjectId>, StoreError> {
+    pub fn subjects_of(&self, client: ClientId) -> Result<Vec<SubjectId>, StoreError> {
         let folder = format!("{CLIENT_SUBJECTS}/{client}");
         let rows = self.inner().all_rows(&folder, ROW_BATCH)?;
         rows.iter().map(|(name, _)| id_in(name)).collect()
@@ -343,7 +343,7 @@ impl Inner {
             self.table_keys = TableKey::all(wrapping, &mut *self.tables)?;
         }
         if self.table_keys.is_empty() {
-            self.add_table_key(wrapping, Date::of(self.opened_at))?;
+            self.add_table_key(wrapping, Date::from_timestamp(self.opened_at))?;
         }
         while let Some((subject, purpose, at)) = self.pending_erasures.last().copied() {
             self.erase(subject, purpose, at)?;

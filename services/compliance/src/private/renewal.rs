@@ -65,7 +65,7 @@ impl Store {
 
     /// Begins to replace the table key if it is a week old. Returns whether older ones are still in use.
     pub fn renew(&self, now: Timestamp) -> Result<bool, StoreError> {
-        let today = Date::of(now);
+        let today = Date::from_timestamp(now);
         self.with_keys(|inner| {
             let is_changing = inner.table_keys.len() > 1;
             if is_changing || today < inner.newest_key()?.day.plus(TABLE_KEY_DAYS) {
@@ -132,7 +132,7 @@ impl Store {
         destroyed_before: Date,
         now: Timestamp,
     ) -> Result<Option<Date>, StoreError> {
-        let today = Date::of(now);
+        let today = Date::from_timestamp(now);
         let oldest_in_use =
             self.with_keys(|inner| Ok(inner.table_keys.first().map_or(today, |key| key.day)))?;
         let oldest_allowed = today.minus(WRAPPING_KEY_DAYS);

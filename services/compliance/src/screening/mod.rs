@@ -48,7 +48,7 @@ pub struct Question {
 impl Question {
     /// A service can answer from memory if it knows the id. So each question has its own, and another one tomorrow.
     fn new(about: &ScreeningSubject, query: ScreeningQuery, today: Date) -> Self {
-        let query_hash = Digest::of(format!("{query:?}").as_bytes()).to_string();
+        let query_hash = Digest::sha256(format!("{query:?}").as_bytes()).to_string();
         let query_id = query_hash.get(..16).unwrap_or_default();
         Self { id: format!("{}-{today}-{query_id}", about.id()), about: query }
     }
@@ -94,8 +94,8 @@ struct ScreenedPayment {
 }
 
 impl ScreenedPayment {
-    fn of(state: &State, about: &ScreeningSubject) -> Option<Self> {
-        let payment = Payment::of(state, about)?;
+    fn from_state(state: &State, about: &ScreeningSubject) -> Option<Self> {
+        let payment = Payment::from_state(state, about)?;
         let network = payment.network;
         let addresses = payment.outside_addresses.into_iter();
         let mut queries: Vec<_> =
@@ -136,7 +136,7 @@ impl Screening {
         let mut worst = ScreeningOutcome::Clear;
         let mut findings = Vec::new();
         let queries = queries.into_iter().filter(|query| service.knows(query));
-        let today = Date::of(self.custody.now());
+        let today = Date::from_timestamp(self.custody.now());
         for query in queries {
             let question = Question::new(about, query, today);
             let finding = service.ask(&question).await?;
@@ -184,7 +184,7 @@ impl Job for Screening {
             return Ok(Next::Wait(wait.shared(name.to_string())));
         };
         let Some(ScreenedPayment { client, mut queries }) =
-            self.custody.read(|state| ScreenedPayment::of(state, about))
+            self.custody.read(|state| ScreenedPayment::from_state(state, about))
         else {
             return Ok(Next::Done);
         };
@@ -208,7 +208,7 @@ impl Job for Screening {
             self.desk.run(move |desk| desk.store.add_about(topic, client, &record, now)).await?;
         // After a reorganisation, another payment can be in the deposit's place. The findings aren't about that one, so
         // the next step asks again.
-        let after = self.custody.read(|state| ScreenedPayment::of(state, about));
+        let after = self.custody.read(|state| ScreenedPayment::from_state(state, about));
         if after.is_none_or(|after| after.queries != queries_before) {
             return Ok(Next::Continue);
         }
@@ -234,7 +234,7 @@ mod tests {
     /// A service that remembers its answers would otherwise clear a person because of another one.
     #[test]
     fn each_question_has_its_own_id_every_day() {
-        let today = Date::of(Timestamp::EPOCH);
+        let today = Date::from_timestamp(Timestamp::EPOCH);
         let id = |name: &str, day| {
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             let query = ScreeningQuery::Name { person, cleared_entries: BTreeSet::new() };

@@ -32,7 +32,7 @@ pub struct TravelAddress {
 
 /// The first bytes of a double SHA-256, as in a Bitcoin address (BIP 13), but without a version before the data.
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    let digest = Digest::of(Digest::of(bytes).as_bytes());
+    let digest = Digest::sha256(Digest::sha256(bytes).as_bytes());
     let [first, second, third, fourth, ..] = digest.0;
     [first, second, third, fourth]
 }
@@ -90,7 +90,7 @@ impl Ids {
         Ok(Self(Secret::new(text.into_bytes())))
     }
 
-    fn of(&self, parts: &[&str]) -> SubjectId {
+    fn derive(&self, parts: &[&str]) -> SubjectId {
         // HMAC takes keys of any length, so there always is one.
         let mac = Hmac::<Sha256>::new_from_slice(self.0.expose()).ok();
         let digest = mac.map(|mut mac| {
@@ -106,32 +106,32 @@ impl Ids {
 
     /// The mailbox about an address that this client pays.
     pub fn payee(&self, client: ClientId, network: Network, address: &Address) -> SubjectId {
-        self.of(&["payee", &client.to_string(), network.name(), address.as_str()])
+        self.derive(&["payee", &client.to_string(), network.name(), address.as_str()])
     }
 
     /// The mailbox about an address of ours.
     pub fn payers(&self, network: Network, address: &Address) -> SubjectId {
-        self.of(&["payers", network.name(), address.as_str()])
+        self.derive(&["payers", network.name(), address.as_str()])
     }
 
     /// The id of an inquiry, which follows from the sender's TLS key and the sender's number for it.
     pub(crate) fn inquiry(&self, tls_key: &Digest, number: &str) -> Uuid {
-        self.of(&["inquiry", &tls_key.to_string(), number]).0
+        self.derive(&["inquiry", &tls_key.to_string(), number]).0
     }
 
     /// The subject that has the journal's records of a day.
     pub(crate) fn journal(&self, day: Date) -> SubjectId {
-        self.of(&["journal", &day.to_string()])
+        self.derive(&["journal", &day.to_string()])
     }
 
     /// The subject that has the records of which cases a person was ever assigned to.
     pub(crate) fn cases(&self, person: PersonId) -> SubjectId {
-        self.of(&["cases", &person.to_string()])
+        self.derive(&["cases", &person.to_string()])
     }
 
     /// Chooses one of `one_in` payments at random. Nobody else can foresee which.
     pub(crate) fn is_sampled(&self, one_in: u32, about: &ScreeningSubject) -> bool {
-        let number = self.of(&["sample", &about.to_string()]).0.as_u128();
+        let number = self.derive(&["sample", &about.to_string()]).0.as_u128();
         // The version is in the middle, so the last bits are random.
         number.checked_rem(u128::from(one_in)) == Some(0)
     }

@@ -45,7 +45,7 @@ impl TravelRuleService {
             else {
                 return None;
             };
-            Payment::of(state, &ScreeningSubject::Deposit(id)).zip(state.tokens().decimals(seen.asset))
+            Payment::from_state(state, &ScreeningSubject::Deposit(id)).zip(state.tokens().decimals(seen.asset))
         })
     }
 

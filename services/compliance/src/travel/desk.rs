@@ -296,7 +296,7 @@ fn open_questions(
         let names_of =
             |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
         let institution = log.read(|state| {
-            let counterparty = state.counterparties.of_key(&tls_key, clock::now());
+            let counterparty = state.counterparties.by_tls_key(&tls_key, clock::now());
             counterparty.map(|counterparty| counterparty.name.clone())
         });
         Some(Question {
@@ -326,7 +326,7 @@ fn without_punctuation(asset: &Value) -> String {
 /// Returns a transfer that compliance can still stop, and its asset's decimals.
 pub(super) fn open_transfer(state: &State, id: TransferId) -> Option<(Payment, u8)> {
     state.transfers.get(&id).filter(|transfer| is_open(transfer))?;
-    let payment = Payment::of(state, &ScreeningSubject::Transfer(id))?;
+    let payment = Payment::from_state(state, &ScreeningSubject::Transfer(id))?;
     let decimals = state.tokens().decimals(payment.asset)?;
     Some((payment, decimals))
 }

@@ -174,7 +174,7 @@ fn rules(state: &State) -> Option<&TravelRules> {
 impl TravelRuleService {
     /// Returns the institution with this TLS key, if compliance officers have admitted it.
     pub(crate) fn counterparty(&self, tls_key: Digest) -> Option<Counterparty> {
-        self.custody.read(|state| state.counterparties.of_key(&tls_key, self.now()).cloned())
+        self.custody.read(|state| state.counterparties.by_tls_key(&tls_key, self.now()).cloned())
     }
 
     /// Returns the checks of the travel rule that a payment waits for.

@@ -29,7 +29,7 @@ pub struct TrpClient {
 /// SHA-256 of the public key in a certificate (`SubjectPublicKeyInfo`).
 pub fn key_of(certificate: &CertificateDer<'_>) -> Option<Digest> {
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
-    Some(Digest::of(parsed.subject_public_key_info().as_ref()))
+    Some(Digest::sha256(parsed.subject_public_key_info().as_ref()))
 }
 
 impl TrpClient {

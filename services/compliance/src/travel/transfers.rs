@@ -404,7 +404,7 @@ impl TravelRuleService {
             let body = trp_message.write();
             // A transaction that replaces another one is another message, so the number follows from the contents.
             // After a crash, the same message is sent again with the same number.
-            let request = Digest::of(body.to_string().as_bytes()).to_string();
+            let request = Digest::sha256(body.to_string().as_bytes()).to_string();
             self.send(tls_key, &callback, &request, &body).await?;
             if let Some(client) = self.desk.run(move |desk| desk.store.client_of(mailbox)).await? {
                 self.note(client, mailbox, Message::Sent { about, body }).await?;

@@ -98,7 +98,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
 
 /// The headers with which a machine signs a request to this URL.
 fn signed(machine: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
-    let digest = STANDARD.encode(Digest::of(body.to_string().as_bytes()).as_bytes());
+    let digest = STANDARD.encode(Digest::sha256(body.to_string().as_bytes()).as_bytes());
     let created = clock::now().micros() / 1_000_000;
     let parameters = format!(
         "(\"@method\" \"@target-uri\" \"content-digest\");created={created};expires={};nonce=\"{}\";keyid=\"{}\"",

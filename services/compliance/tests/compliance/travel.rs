@@ -371,7 +371,7 @@ async fn the_journal_says_who_read_names_by_a_command() {
 /// [`VaspServers::pay`] pays to the address of [`STRANGER_SEED`].
 pub(crate) async fn signed(vasp: &VaspServers, seed: u8, text: &str) -> String {
     let ledger = vasp.ledger.lock().await;
-    let sender = WalletContext::of(&ledger.state, ETH.wallet()).unwrap().sender();
+    let sender = WalletContext::from_state(&ledger.state, ETH.wallet()).unwrap().sender();
     let public_key = Bytes(compressed_key(&secret_key(seed)).to_vec());
     let key = ActiveKey { public_key, ..sender.key.clone() };
     let sender = Sender { key: &key, ..sender };

@@ -348,7 +348,7 @@ impl VaspServers {
 
     pub(crate) fn journal(&self) -> Vec<AccessLogEntry> {
         // The journal belongs to nobody.
-        let days = self.store.of_client(ClientId(Uuid::nil())).unwrap();
+        let days = self.store.subjects_of(ClientId(Uuid::nil())).unwrap();
         let records =
             days.into_iter().flat_map(|day| self.store.records(day, Purpose::Case).unwrap());
         records.map(|(_, record)| record.read::<AccessLogEntry>().unwrap()).collect()
@@ -477,7 +477,7 @@ impl VaspServers {
     pub(crate) async fn receive(&self, txid: &str, amount: u128, from: &Address) -> ScreeningSubject {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
-        let deposit = DepositId::of(ETH.network, txid);
+        let deposit = DepositId::derive(ETH.network, txid);
         let seen = DepositSeen {
             place: txid.to_owned(),
             senders: Some([from.clone()].into()),

@@ -45,7 +45,7 @@ fn erased_data_is_in_no_file_or_readable_backup() {
     renew(&store, day(7)).unwrap();
     // A backup under the new key was tested.
     let tested = store.day().unwrap();
-    let oldest = store.destroy_old(Some(tested), Date::of(Timestamp::EPOCH), day(8)).unwrap();
+    let oldest = store.destroy_old(Some(tested), Date::from_timestamp(Timestamp::EPOCH), day(8)).unwrap();
     assert_eq!(oldest, Some(tested));
     is_nowhere(home.path(), CANARY);
     let old = open(&backup, &token, Vec::new());
@@ -107,13 +107,13 @@ fn old_wrapping_keys_are_destroyed_within_thirty_days() {
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());
     add(&store, 1, Purpose::Identity, "Somebody");
-    let mut oldest_backup = Date::of(Timestamp::EPOCH);
+    let mut oldest_backup = Date::from_timestamp(Timestamp::EPOCH);
     for today in 0..=60 {
         renew(&store, day(today)).unwrap();
         let destroyed = store.destroy_old(None, oldest_backup, day(today)).unwrap();
         oldest_backup = destroyed.unwrap_or(oldest_backup);
         let oldest: Date = token.names()[0].parse().unwrap();
-        assert!(oldest.plus(30) >= Date::of(day(today)), "{oldest} is left on day {today}");
+        assert!(oldest.plus(30) >= Date::from_timestamp(day(today)), "{oldest} is left on day {today}");
     }
     assert_eq!(names(&store, 1, Purpose::Identity), ["Somebody"]);
     // One for each of the last weeks.
@@ -129,9 +129,9 @@ fn an_erasure_is_final_by_the_time_that_was_promised() {
     add(&store, 1, Purpose::Identity, CANARY);
     let first_key = store.day().unwrap();
     let final_by = store.final_by(first_key.start()).unwrap();
-    let last_run = Date::of(final_by).minus(1).start();
+    let last_run = Date::from_timestamp(final_by).minus(1).start();
     renew(&store, last_run).unwrap();
-    store.destroy_old(None, Date::of(Timestamp::EPOCH), last_run).unwrap();
+    store.destroy_old(None, Date::from_timestamp(Timestamp::EPOCH), last_run).unwrap();
     assert!(!token.names().contains(&first_key.to_string()), "{:?}", token.names());
 }
 
@@ -151,7 +151,7 @@ fn wrapping_keys_that_the_database_forgot_are_destroyed_too() {
     let restored = open(&backup, &token, Vec::new());
     renew(&restored, day(9)).unwrap();
     let newest = restored.day().unwrap();
-    restored.destroy_old(Some(newest), Date::of(Timestamp::EPOCH), day(9)).unwrap();
+    restored.destroy_old(Some(newest), Date::from_timestamp(Timestamp::EPOCH), day(9)).unwrap();
     assert!(!token.names().contains(&forgotten), "{:?}", token.names());
     assert_eq!(names(&restored, 1, Purpose::Identity), [CANARY]);
 }

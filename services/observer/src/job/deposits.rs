@@ -83,7 +83,7 @@ impl Observer {
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
                 // The rules also refuse a deposit that an open difference may include, and the server can invent one.
                 let transaction =
-                    DepositId::of(chain.network, DepositSeen::transaction(&seen.place));
+                    DepositId::derive(chain.network, DepositSeen::transaction(&seen.place));
                 let is_disputed = !state.has_deposit_in_block(**id)
                     && !state.moved.contains(&transaction)
                     && state.reconciliation.must_wait_for_decision(seen.wallet, seen.asset, height);

@@ -97,7 +97,7 @@ impl Observer {
     fn open_transfer(&self, state: &State, id: TransferId) -> Option<OpenTransfer> {
         let fact = ChainFact::unpaid(state.transfers.get(&id)?)
             .filter(|fact| self.is_awaited(state, *fact))?;
-        let context = TransferContext::of(state, id).ok()?;
+        let context = TransferContext::from_state(state, id).ok()?;
         let policy = &state.charter.in_force().ok()?.policy;
         let attempts = context.decode_all().ok()?;
         let has_nonce = matches!(context.shared().ok()?, Some(SingleUse::Nonce(_)));

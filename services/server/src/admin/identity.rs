@@ -44,7 +44,7 @@ fn renew(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;
     say.json(&json!({
         "log_key": identity.log_key,
-        "log_key_ml_dsa_44_sha256": Digest::of(identity.log_key_ml_dsa_44.as_slice()),
+        "log_key_ml_dsa_44_sha256": Digest::sha256(identity.log_key_ml_dsa_44.as_slice()),
         "tls_public_key": identity.tls_public_key,
     }))
 }

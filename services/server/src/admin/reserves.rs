@@ -171,7 +171,7 @@ impl ReservesExport {
                 recorded.events.last()
                 && self.epoch.is_none_or(|epoch| epoch == sealed.epoch)
             {
-                sealed_epoch = SealedEpoch::of(before, recorded, &owed, sealed);
+                sealed_epoch = SealedEpoch::new(before, recorded, &owed, sealed);
             }
             Ok(())
         })?;
@@ -186,7 +186,7 @@ impl ReservesExport {
 }
 
 impl SealedEpoch {
-    fn of(
+    fn new(
         before: &State,
         recorded: &RecordedEntry,
         owed: &EpochClaims,

@@ -12,7 +12,7 @@ use crate::{
 };
 
 fn today() -> Date {
-    Date::of(strongroom_service::clock::now())
+    Date::from_timestamp(strongroom_service::clock::now())
 }
 
 /// A payout that takes more than half of the account's balance, with its fee.

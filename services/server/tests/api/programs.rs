@@ -169,13 +169,13 @@ impl ProxiedServer {
     fn payout(&self, reference: &str, amount: u64) -> Value {
         let mut body = payment(self.home.account, self.home.wallet, amount, &self.home.allowed);
         body["reference"] = reference.into();
-        body["ordered"] = json!(Date::of(clock::now()));
+        body["ordered"] = json!(Date::from_timestamp(clock::now()));
         body
     }
 
     fn booking(&self, reference: &str, amount: &str) -> Value {
         json!({ "subject": { "book": {
-            "reference": reference, "ordered": Date::of(clock::now()),
+            "reference": reference, "ordered": Date::from_timestamp(clock::now()),
             "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },
         }}})
@@ -284,7 +284,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
     expected.push((proxied.request(&payout).await, "approve"));
     // The log refuses the same order again, so the server claims that it is of another day.
     assert!(proxied.post("/transactions", &payout).await["proposal"].is_null());
-    let yesterday = Date::of(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
+    let yesterday = Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
     expected.push((proxied.request(&with(&payout, "/ordered", json!(yesterday))).await, "decline"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;

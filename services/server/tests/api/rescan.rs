@@ -21,7 +21,7 @@ const TIP: u64 = 240;
 /// The block with the template's deposit has the hash that its log names.
 fn hash(height: u64) -> String {
     match height {
-        0 => Chain::of(Network::LITECOIN_REGTEST).unwrap().genesis.to_owned(),
+        0 => Chain::for_network(Network::LITECOIN_REGTEST).unwrap().genesis.to_owned(),
         101 => "cd".repeat(32),
         _ => format!("{height:064x}"),
     }

@@ -36,7 +36,7 @@ fn home_after_a_booking() -> ServerHome {
         bus.run(open).await;
         let booking = Booking {
             reference: REFERENCE.to_owned().try_into().unwrap(),
-            ordered: Date::of(clock::now()),
+            ordered: Date::from_timestamp(clock::now()),
             from: [(seller, Amount::new(7))].into(),
             to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
         };

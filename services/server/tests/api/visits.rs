@@ -89,7 +89,7 @@ async fn a_medium_begins_after_the_last_recorded_visit() {
     assert_eq!((recorded.status, &recorded.body["visit"]), (201, &json!(1)), "{recorded:?}");
     let end = server.get(&ian, "/log/head").await;
     // Somebody scans the codes once more, in a browser.
-    let mut codes = AnimatedQr::of(Content::Ours, answers.to_string().as_bytes()).unwrap();
+    let mut codes = AnimatedQr::new(Content::Ours, answers.to_string().as_bytes()).unwrap();
     let codes: Vec<_> = (0..9).map(|_| codes.next_text().unwrap()).collect();
     let other = json!({ "codes": ["https://example.com"] });
     server.post(&ian, "/visits", "o", &other).await.is_problem(400, "malformed");

@@ -8,7 +8,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let data: Vec<u8> = (0..=u8::MAX).collect();
     let mut seeds = Vec::new();
     for content in [Content::Ours, Content::Psbt] {
-        let mut codes = AnimatedQr::of(content, &data).unwrap();
+        let mut codes = AnimatedQr::new(content, &data).unwrap();
         // Without the first code, the scanner needs those that combine several parts.
         let texts: Vec<_> = (0..8).map(|_| codes.next_text().unwrap()).skip(1).collect();
         seeds.push(texts.join("\n").into_bytes());
@@ -36,7 +36,7 @@ pub(super) fn scan(bytes: &[u8]) -> bool {
     }
     texts.extend(String::from_utf8_lossy(rest).lines().map(str::to_owned));
     [Content::Ours, Content::Psbt].into_iter().any(|content| {
-        let mut scan = Scan::of(content);
+        let mut scan = Scan::new(content);
         texts.iter().any(|text| matches!(scan.take(text), Ok(Some(_))))
     })
 }

@@ -15,13 +15,13 @@ use strongroom_domain::Network;
 pub(super) fn unsigned(bytes: &[u8]) -> bool {
     let mut taken = false;
     for network in Network::ALL {
-        let chain = ethereum::Chain::of(network).ok();
+        let chain = ethereum::Chain::for_network(network).ok();
         if let Some(Ok(read)) = chain.map(|chain| ethereum::UnsignedTx::parse(chain, bytes)) {
             assert_eq!(read.to_bytes().as_slice(), bytes);
             let _ = (read.pays(), read.fee());
             taken = true;
         }
-        let Ok(chain) = Chain::of(network) else { continue };
+        let Ok(chain) = Chain::for_network(network) else { continue };
         if let Ok(read) = UnsignedTx::parse(chain, bytes) {
             assert_eq!(read.to_bytes().as_slice(), bytes);
             let _ = (read.fee(), read.rate());
@@ -48,7 +48,7 @@ pub(super) fn offered(bytes: &[u8]) -> bool {
     let mut taken = false;
     for descriptor in &*DESCRIPTORS {
         for network in [Network::BITCOIN, Network::BITCOIN_REGTEST, Network::LITECOIN_REGTEST] {
-            let chain = Chain::of(network).unwrap();
+            let chain = Chain::for_network(network).unwrap();
             let Ok(read) = PartlySigned::read(chain, descriptor, bytes) else { continue };
             assert_eq!(read.unsigned.descriptor(), descriptor);
             let _ = (read.unsigned.outputs(), read.unsigned.fee(), read.unsigned.payloads(0));
@@ -66,9 +66,9 @@ pub(super) fn offered(bytes: &[u8]) -> bool {
 /// Signed transactions as a node returns them.
 pub(super) fn signed(bytes: &[u8]) -> bool {
     let read = |network| {
-        let account = ethereum::Chain::of(network).ok();
+        let account = ethereum::Chain::for_network(network).ok();
         let account = account.map(|chain| ethereum::decode_signed(chain, bytes).is_ok());
-        let outputs = Chain::of(network).ok();
+        let outputs = Chain::for_network(network).ok();
         let outputs = outputs.map(|chain| bitcoin::decode_signed(chain, bytes).is_ok());
         account.or(outputs) == Some(true)
     };

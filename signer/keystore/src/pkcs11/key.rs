@@ -38,7 +38,7 @@ impl KeyKind {
     pub const ALL: [Self; 4] = [Self::Secp256k1, Self::P256, Self::Ed25519, Self::Rsa2048];
 
     /// The kind of key for a protocol, or `None` if its keys aren't in tokens.
-    pub const fn of(protocol: Protocol) -> Option<Self> {
+    pub const fn for_protocol(protocol: Protocol) -> Option<Self> {
         match protocol {
             Protocol::Pkcs11Secp256k1 => Some(Self::Secp256k1),
             Protocol::Pkcs11P256 => Some(Self::P256),

@@ -122,7 +122,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let thief = strongroom_sandbox::journey::address_of_nobody(NETWORK);
     let altered = shown.replace(&payment.destination, &thief);
     assert_ne!(altered, shown);
-    let other = strongroom_domain::Digest::of(altered.as_bytes()).to_string();
+    let other = strongroom_domain::Digest::sha256(altered.as_bytes()).to_string();
     // Above the text, the page shows the address in groups of four characters.
     let fours = |address: &str| -> String {
         let signs: Vec<char> = address.chars().collect();

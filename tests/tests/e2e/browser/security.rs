@@ -107,7 +107,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         signature: Bytes::default(),
     };
     visited.signature = sign(&key, &statement::visit(log, &visited));
-    let mut codes = AnimatedQr::of(Content::Ours, &serde_json::to_vec(&visited).unwrap()).unwrap();
+    let mut codes = AnimatedQr::new(Content::Ours, &serde_json::to_vec(&visited).unwrap()).unwrap();
     let mut scan = Scan::default();
     let mut lines = String::new();
     loop {

@@ -155,7 +155,7 @@ fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
 
 /// A hardware wallet shows the transaction that it has signed as QR codes, and the server gets them.
 pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
-    let mut codes = AnimatedQr::of(Content::Psbt, &fs::read(psbt).unwrap()).unwrap();
+    let mut codes = AnimatedQr::new(Content::Psbt, &fs::read(psbt).unwrap()).unwrap();
     let mut import = server(desk, &["psbt", "import", transfer]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();

@@ -119,7 +119,7 @@ impl WatchedAddress {
                     coins.free.values().map(|coin| coin.amount.units()).sum()
                 }
                 strongroom_domain::wallet::Funds::Balance(balance) => {
-                    balance.of(self.network.native_asset()).amount.units()
+                    balance.balance_in(self.network.native_asset()).amount.units()
                 }
             }
         })
@@ -197,11 +197,11 @@ fn deposit_of(node: &dyn BitcoinRegtest, watched: &WatchedAddress, txid: &str) -
     };
     let outputs = entry["vout"].as_array().unwrap();
     let index = outputs.iter().position(pays_us).expect("an output to our address");
-    DepositId::of(watched.network, &format!("{txid}:{index}"))
+    DepositId::derive(watched.network, &format!("{txid}:{index}"))
 }
 
 fn deposit_at_hash(watched: &WatchedAddress, hash: &str) -> DepositId {
-    DepositId::of(watched.network, hash.trim_start_matches("0x"))
+    DepositId::derive(watched.network, hash.trim_start_matches("0x"))
 }
 
 async fn a_deposit_is_credited_after_its_confirmations(

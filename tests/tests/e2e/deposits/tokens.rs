@@ -16,20 +16,20 @@ fn held(watched: &WatchedAddress) -> (u128, u128) {
         let account = state.accounts.get(&account(watched, state));
         let claimed = account.map_or(Amount::ZERO, |account| account.active().unwrap().total);
         let holding = state.wallets[&watched.wallet].active().unwrap();
-        let balance = holding.funds.balance().unwrap().of(policy::coin());
+        let balance = holding.funds.balance().unwrap().balance_in(policy::coin());
         (claimed.units(), balance.amount.units())
     })
 }
 
 fn account(watched: &WatchedAddress, state: &State) -> AccountId {
     let client = state.accounts[&watched.account].active().unwrap().client;
-    AccountId::of(client, policy::coin())
+    AccountId::derive(client, policy::coin())
 }
 
 /// Opens the client's account in another asset.
 async fn open_account_in(watched: &WatchedAddress, asset: Asset) -> AccountId {
     let client = watched.read(|state| state.accounts[&watched.account].active().unwrap().client);
-    let account = AccountId::of(client, asset);
+    let account = AccountId::derive(client, asset);
     watched.bus.run(Command::OpenAccount { account, client, asset, person: MAKER }).await;
     account
 }

@@ -50,7 +50,7 @@ impl TwoPayees {
         let paid: u128 = payouts.iter().map(|payout| payout.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
         let plan = CoinSelection { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
-        let chain = utxo::Chain::of(NETWORK).unwrap();
+        let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let key_of = |path| Some(wallet.key_of(path));
         let unsigned = utxo::build_batch(chain, &payouts, &plan, CHANGE, key_of).unwrap();
         let attempt = wallet.attempt(unsigned.to_bytes(), FEE);

@@ -103,7 +103,7 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
         change(policy);
     });
     let client = ledger.state.accounts[&wallet.account].active().unwrap().client;
-    let token_account = AccountId::of(client, token());
+    let token_account = AccountId::derive(client, token());
     let (_, Command::SeeDeposit { deposit, seen: ether }, credit) = wallet.deposit_commands()
     else {
         unreachable!()

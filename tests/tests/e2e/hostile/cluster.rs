@@ -216,7 +216,7 @@ impl Cluster {
     /// Adds verified signatures to a transfer's current attempt.
     #[track_caller]
     pub(super) fn assemble(&self, transfer: TransferId, signatures: &[[u8; 64]]) -> SignedTx {
-        let case = TransferContext::of(&self.ledger.state, transfer).unwrap();
+        let case = TransferContext::from_state(&self.ledger.state, transfer).unwrap();
         case.assemble(signatures).unwrap()
     }
 

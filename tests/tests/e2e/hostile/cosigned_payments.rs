@@ -41,7 +41,7 @@ fn bent(s: &Shared, i: &Intent, coin: &Utxo, change: fn(&mut Psbt)) -> (Bytes, u
 /// Makes a UTXO of another wallet look like one of this wallet. Its previous transaction is right.
 fn of_another(s: &mut Shared, i: &Intent, instead: bool) -> (Bytes, u128) {
     let descriptor = s.foreign(instead);
-    let chain = utxo::Chain::of(NETWORK).unwrap();
+    let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let address = descriptor.address(chain, DEPOSIT).unwrap();
     let to = utxo::Destination::parse(chain, address.as_str()).unwrap();
     let (coin, previous) = made(to.script(), COIN);
@@ -87,7 +87,7 @@ fn on_both() -> Vec<(&'static str, Bent)> {
                 change: Some(Amount::new(COIN - AMOUNT - FEE)),
                 fee: Amount::new(FEE),
             };
-            let chain = utxo::Chain::of(NETWORK).unwrap();
+            let chain = utxo::Chain::for_network(NETWORK).unwrap();
             let far = AddressPath { index: 77, ..CHANGE };
             let previous = s.previous.clone();
             let built = build(chain, &s.descriptor, i, &plan, far, |coin| {
@@ -263,7 +263,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let coin = single.fund(&mut cluster.ledger);
     let request = single.ask_and_approve(&mut cluster.ledger);
     let (own, previous) = {
-        let chain = utxo::Chain::of(NETWORK).unwrap();
+        let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, shared.wallet.deposit.as_str()).unwrap();
         made(to.script(), COIN)
     };

@@ -42,7 +42,7 @@ pub(super) const STRANGER: u8 = 66;
 /// The offline cosigner with this number, and its account key.
 pub(super) fn account(number: u8) -> (Xpriv, Cosigner) {
     let secp = Secp256k1::new();
-    let seed = Digest::of(&[number; 9]).0;
+    let seed = Digest::sha256(&[number; 9]).0;
     let master = Xpriv::new_master(NetworkKind::Main, &seed).unwrap();
     let origin: DerivationPath = "48h/2h/0h/2h".parse().unwrap();
     let own = master.derive_priv(&secp, &origin).unwrap();
@@ -117,7 +117,7 @@ impl Cluster {
 
     fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
-        let places = CosignerSet::of_key(&active).unwrap();
+        let places = CosignerSet::from_key(&active).unwrap();
         let log = self.ledger.state.charter.in_force().unwrap().log;
         let text = statement::spend_proof(log, key, 1, active.proven_as());
         let digest = spend_proof::digest(&text);
@@ -176,7 +176,7 @@ impl Cluster {
             package: active.public_package.clone(),
             signers,
         };
-        let descriptor = CosignerSet::of_key(&active).unwrap().descriptor;
+        let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
         Shared { wallet, descriptor, previous: BTreeMap::new() }
     }
 
@@ -194,9 +194,9 @@ impl Cluster {
     pub(super) fn both_sign(&self, shared: &Shared, request: &TransferRequest, attempt: u32) {
         let transfer = request.intent.transfer;
         let active = self.ledger.state.keys[&shared.wallet.key].active().unwrap();
-        let places = CosignerSet::of_key(active).unwrap();
+        let places = CosignerSet::from_key(active).unwrap();
         let current = &self.ledger.state.transfers[&transfer].attempts().unwrap().current;
-        let chain = utxo::Chain::of(NETWORK).unwrap();
+        let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
             let reply = self.reader(signer).sign_alone(transfer, attempt);
@@ -224,13 +224,13 @@ fn sign(account: &Xpriv, path: [u32; 2], shape: ScriptType, digest: [u8; 32]) ->
 impl Shared {
     /// Records and credits a deposit, and keeps the transaction that made it.
     pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Utxo {
-        let chain = utxo::Chain::of(NETWORK).unwrap();
+        let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, self.wallet.deposit.as_str()).unwrap();
         let (coin, previous) = made(to.script(), COIN);
         let txid = coin.outpoint.txid.to_string();
         self.previous.insert(txid.clone(), previous);
         let place = format!("{txid}:0");
-        let deposit = DepositId::of(NETWORK, &place);
+        let deposit = DepositId::derive(NETWORK, &place);
         let seen = DepositSeen {
             wallet: self.wallet.id,
             address: self.wallet.deposit.clone(),
@@ -266,7 +266,7 @@ impl Shared {
             change: (change > 0).then(|| Amount::new(change)),
             fee: Amount::new(fee),
         };
-        let chain = utxo::Chain::of(NETWORK).unwrap();
+        let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let previous = |coin: &OutPoint| self.previous.get(coin.txid.as_str()).cloned();
         build(chain, descriptor, intent, &plan, CHANGE, previous).unwrap().to_bytes()
     }
@@ -296,7 +296,7 @@ impl Shared {
 
 /// A transaction that pays this amount to a script, and its UTXO.
 pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Utxo, Bytes) {
-    let nonce = Digest::of(Uuid::now_v7().as_bytes());
+    let nonce = Digest::sha256(Uuid::now_v7().as_bytes());
     let spent = Spent { txid: bitcoin::Txid::from_byte_array(nonce.0), vout: 0 };
     let input = TxIn {
         previous_output: spent,

@@ -163,7 +163,7 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
         block: BlockRef { height: 1, hash: hash.into() },
         senders: None,
     };
-    (DepositId::of(NETWORK, &seen.place), seen)
+    (DepositId::derive(NETWORK, &seen.place), seen)
 }
 
 fn start() -> (Cluster, Node) {

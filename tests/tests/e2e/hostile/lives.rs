@@ -65,7 +65,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let fee = attempts.current.fee;
     let paid = attempts.request.intent.amount_after_fee(fee).unwrap();
     let signed = attempts.signed.as_ref().unwrap();
-    let wallet = WalletContext::of(&ledger.state, attempts.request.intent.wallet).unwrap();
+    let wallet = WalletContext::from_state(&ledger.state, attempts.request.intent.wallet).unwrap();
     let change = family(wallet.holding.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
     let block = BlockRef { height: 9, hash: hash.into() };
@@ -406,7 +406,7 @@ fn simultaneous_orders_consume_only_conflicting_transactions() {
     let (mut attempt, _) = account.honest_attempt(&cluster.ledger, &request, &coin);
     let before = cluster.ledger.head().position;
     attempt.attempt = 2;
-    let chain = ethereum::Chain::of(Network::ETHEREUM_DEV).unwrap();
+    let chain = ethereum::Chain::for_network(Network::ETHEREUM_DEV).unwrap();
     let bumped = ethereum::build(chain, &request.intent, 0, gas(GAS_PRICE * 2)).unwrap();
     (attempt.unsigned, attempt.fee) = (bumped.to_bytes(), bumped.fee().unwrap());
     let spends = Spends::AccountNonce(0);

@@ -142,7 +142,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let share = |account| (account, Amount::new(if account == attacker { COIN - 9 } else { 1 }));
     let subject = Subject::from(Booking {
         reference: label("interest-december"),
-        ordered: Date::of(cluster.ledger.now),
+        ordered: Date::from_timestamp(cluster.ledger.now),
         from: [(wallet.account, Amount::new(COIN))].into(),
         to: accounts.map(share).into(),
     });

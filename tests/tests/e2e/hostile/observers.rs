@@ -156,7 +156,7 @@ fn new_deposit(wallet: &TestWallet) -> DepositSeen {
 
 /// Records a deposit, and returns its id.
 fn see(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
-    let deposit = DepositId::of(seen.asset.network(), &seen.place);
+    let deposit = DepositId::derive(seen.asset.network(), &seen.place);
     ledger.run(Command::SeeDeposit { deposit, seen });
     deposit
 }
@@ -301,7 +301,7 @@ fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Com
 fn cancelled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Command) {
     let (transfer, nonce) = attempt_payment(&mut cluster.ledger, ether);
     drop(cluster.signed(ether, transfer));
-    let chain = ethereum::Chain::of(ether.network).unwrap();
+    let chain = ethereum::Chain::for_network(ether.network).unwrap();
     let unsigned = ethereum::cancel(chain, &ether.deposit, nonce, gas(2 * GAS_PRICE)).unwrap();
     let attempt = ether.numbered_attempt(2, unsigned.to_bytes(), 2 * FEE);
     let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };

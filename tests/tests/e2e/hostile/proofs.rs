@@ -258,7 +258,7 @@ fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String
     let log = state.charter.in_force().unwrap().log;
     let open = state.reserves.open().unwrap();
     let text = statement::reserve_proof(log, open, wallet.id).unwrap();
-    (WalletContext::of(state, wallet.id).unwrap().sender(), text)
+    (WalletContext::from_state(state, wallet.id).unwrap().sender(), text)
 }
 
 #[test]
@@ -286,8 +286,8 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     form.check_message(sender.network, &device.deposit, &text, &signature).unwrap();
 
     let (sender, text) = request(&cluster, &shared.wallet);
-    let unsigned = UnsignedTx::of_message(sender, &text).unwrap();
-    let places = CosignerSet::of_key(sender.key).unwrap();
+    let unsigned = UnsignedTx::for_message(sender, &text).unwrap();
+    let places = CosignerSet::from_key(sender.key).unwrap();
     let partials = cluster.cosigners.map(|holder| {
         let signatures = vec![signs(&shared.wallet, holder)];
         PartialSignatures { place: places.signers[&cluster.id(holder)], signatures }

@@ -214,7 +214,7 @@ impl Cluster {
 
     /// The hashes that the current attempt's signers sign.
     pub(super) fn payloads(&self, transfer: TransferId) -> Vec<SigningPayload> {
-        check(&TransferContext::of(&self.ledger.state, transfer).unwrap(), clock()).unwrap().sign
+        check(&TransferContext::from_state(&self.ledger.state, transfer).unwrap(), clock()).unwrap().sign
     }
 
     /// The signatures for a transfer's current attempt.

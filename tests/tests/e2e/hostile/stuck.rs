@@ -37,7 +37,7 @@ type Bent = fn(&TestWallet, &TransferRequest, &Utxo) -> (Bytes, u128);
 const MORE: u128 = 2 * FEE;
 
 fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
-    let chain = utxo::Chain::of(c.network).unwrap();
+    let chain = utxo::Chain::for_network(c.network).unwrap();
     let parent = utxo::UnsignedTx::parse(chain, parent.as_slice()).unwrap();
     let owns =
         |address: &Address| [CHANGE, DEPOSIT].into_iter().find(|path| c.address(*path) == *address);
@@ -55,7 +55,7 @@ fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Utxo) -> Byte
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
 pub(super) fn cancellation(c: &TestWallet, coin: &Utxo) -> (Bytes, u128) {
-    let chain = utxo::Chain::of(c.network).unwrap();
+    let chain = utxo::Chain::for_network(c.network).unwrap();
     let cap = Amount::new(FEE_CAP);
     let replaced = Some(Amount::new(MORE));
     let bid = FeeBump { rate: SatPerKvb(1_000), cap, replaced };
@@ -324,7 +324,7 @@ fn cancellations_are_read_by(signer: usize) {
         let next = c.next_nonce(&cluster.ledger);
         let second = c.attempt(c.payment(&other.intent, next), 21_000 * GAS_PRICE);
         c.authorise(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
-        let chain = ethereum::Chain::of(c.network).unwrap();
+        let chain = ethereum::Chain::for_network(c.network).unwrap();
         let gas = gas(2 * GAS_PRICE);
         let own = c.address(DEPOSIT);
         let honest = ethereum::cancel(chain, &own, nonce, gas).unwrap().to_bytes();

@@ -91,7 +91,7 @@ pub(super) fn sweep(
 }
 
 pub(super) fn bytes(old: &TestWallet, coin: &Utxo, to: &Address) -> Bytes {
-    let chain = utxo::Chain::of(NETWORK).unwrap();
+    let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let plan = CoinSelection { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
     let intent = Intent { amount: coin.amount, ..sweep_intent(old, to) };
     let key_of = |path| Some(old.key_of(path));

@@ -74,7 +74,7 @@ fn receive(ledger: &mut TestLedger, wallet: &TestWallet) -> DepositId {
         deposit
     };
     credit(NETWORK.native_asset(), wallet.account, ETHER);
-    credit(token(), AccountId::of(client, token()), 1_000)
+    credit(token(), AccountId::derive(client, token()), 1_000)
 }
 
 fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequested {

@@ -188,7 +188,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
     let whole = Bytes(hex::decode(raw).unwrap());
     let text = fs::read_to_string(&wallet.descriptor).unwrap();
     let descriptor = Descriptor::import(&text).unwrap();
-    let chain = Chain::of(Network::LITECOIN_REGTEST).unwrap();
+    let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let funding: Transaction = encode::deserialize(whole.as_slice()).unwrap();
     let coin = Sats::from_sat(100_000_000);
     let place = funding.output.iter().position(|output| output.value == coin).unwrap();

@@ -90,7 +90,7 @@ async fn wrong_credentials_are_reported_without_the_password() {
 async fn a_node_that_comes_back_as_another_chain_is_refused() {
     let node = Anvil::start();
     let endpoint = node.endpoint().with_time_limit(LIMIT);
-    let client = EthereumNode::new(endpoint, Chain::of(node.network()).unwrap()).unwrap();
+    let client = EthereumNode::new(endpoint, Chain::for_network(node.network()).unwrap()).unwrap();
     assert_eq!(client.tip().await.unwrap().height, 0);
     node.must("anvil_setChainId", json!([5]));
     node.signal("STOP");

@@ -217,7 +217,7 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
     let bytes = base58::decode_check(xpub).unwrap();
     let [bitcoin, litecoin, test] =
         [Network::BITCOIN, Network::LITECOIN, Network::LITECOIN_REGTEST]
-            .map(|network| Chain::of(network).unwrap());
+            .map(|network| Chain::for_network(network).unwrap());
     let wsh = ScriptType::P2wsh;
     let tr = ScriptType::P2tr;
     for (prefix, version, shape, chain, refusal) in [

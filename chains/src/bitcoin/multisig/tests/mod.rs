@@ -57,7 +57,7 @@ fn origin() -> DerivationPath {
 }
 
 fn master(number: usize) -> Xpriv {
-    Xpriv::new_master(NetworkKind::Main, &Digest::of(format!("public {number}").as_bytes()).0)
+    Xpriv::new_master(NetworkKind::Main, &Digest::sha256(format!("public {number}").as_bytes()).0)
         .unwrap()
 }
 
@@ -73,7 +73,7 @@ fn extended(number: usize) -> KeyExpression {
 }
 
 fn fixed_secret(number: usize) -> SecretKey {
-    SecretKey::from_slice(&Digest::of(format!("fixed {number}").as_bytes()).0).unwrap()
+    SecretKey::from_slice(&Digest::sha256(format!("fixed {number}").as_bytes()).0).unwrap()
 }
 
 fn fixed(number: usize) -> KeyExpression {
@@ -94,7 +94,7 @@ impl TestWallet {
             secrets[number].clone()
         });
         let secrets = secrets.collect();
-        let chain = Chain::of(network).unwrap();
+        let chain = Chain::for_network(network).unwrap();
         let coins = Vec::new();
         let previous = BTreeMap::new();
         let mut wallet = Self { chain, descriptor, secrets, coins, previous };
@@ -185,5 +185,5 @@ impl TestWallet {
 }
 
 fn txid(path: AddressPath) -> bitcoin::Txid {
-    hex::encode(Digest::of(path.to_string().as_bytes()).0).parse().unwrap()
+    hex::encode(Digest::sha256(path.to_string().as_bytes()).0).parse().unwrap()
 }

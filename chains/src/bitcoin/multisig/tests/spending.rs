@@ -70,7 +70,7 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
             let chain = wallet.chain;
             let descriptor = &wallet.descriptor;
             let path = AddressPath::OWN;
-            let message = UnsignedTx::of_text(chain, descriptor.clone(), path, "text").unwrap();
+            let message = UnsignedTx::for_text(chain, descriptor.clone(), path, "text").unwrap();
             let parts = wallet.sign_all(&message);
             let some = &parts[cosigners - threshold..];
             assert!(consensus(&message, &message.combine(some).unwrap().raw), "{shape:?}");

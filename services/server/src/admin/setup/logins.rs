@@ -63,7 +63,7 @@ fn scram_verifier(password: &[u8], salt: &[u8]) -> Result<String> {
             *sum ^= byte;
         }
     }
-    let stored_key = Digest::of(&hmac_sha256(&salted, b"Client Key")?);
+    let stored_key = Digest::sha256(&hmac_sha256(&salted, b"Client Key")?);
     Ok(format!(
         "SCRAM-SHA-256${SCRAM_ITERATIONS}:{}${}:{}",
         STANDARD.encode(salt),

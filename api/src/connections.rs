@@ -25,7 +25,7 @@ use crate::{
     access::network_of,
     config::Limits,
     sign_in::is_proxy,
-    slots::{Holder, ConcurrencyLimiter},
+    slots::{ConcurrencyLimiter, Holder},
 };
 
 /// How long to wait if the system has no file descriptors or memory left.

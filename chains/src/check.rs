@@ -7,13 +7,13 @@
 //! cap. [`check_content`] verifies what the server reports in the log afterwards.
 
 use crate::{
-    WalletContext, DecodedTx, ConflictSet, Payment, SignedTx, SigningPayload, TransactionError,
+    ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
     check_ownership, family, key_address, plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Command, Event, Refusal, ErrorCode, State, Stream, Timestamp,
-    TransferId,
+    AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Refusal, State, Stream,
+    Timestamp, TransferId,
     audit::SignableAttempt,
     cancellation_cap,
     clearance::ClearanceEvent,
@@ -22,7 +22,7 @@ use strongroom_domain::{
         AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
     },
-    wallet::{Utxo, SingleUse, WalletEvent},
+    wallet::{SingleUse, Utxo, WalletEvent},
 };
 
 /// A transfer and its wallets, as the log has them. [`check`] looks at the current attempt.
@@ -56,8 +56,11 @@ impl<'a> TransferContext<'a> {
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
             attempts,
-            wallet: WalletContext::from_state(state, attempts.request.intent.wallet)?.paying(&attempts.request),
-            receiver: receiver.map(|wallet| WalletContext::from_state(state, wallet)).transpose()?,
+            wallet: WalletContext::from_state(state, attempts.request.intent.wallet)?
+                .paying(&attempts.request),
+            receiver: receiver
+                .map(|wallet| WalletContext::from_state(state, wallet))
+                .transpose()?,
             cancellation_cap: cancellation_cap(state, attempts),
         })
     }
@@ -122,7 +125,11 @@ impl<'a> TransferContext<'a> {
     }
 
     /// Checks that a transaction makes the approved payment and no other.
-    fn check_payment(&self, decoded: &DecodedTx, attempt: &AttemptAuthorised) -> Result<(), Refusal> {
+    fn check_payment(
+        &self,
+        decoded: &DecodedTx,
+        attempt: &AttemptAuthorised,
+    ) -> Result<(), Refusal> {
         let request = &self.attempts.request;
         // A move that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
         // wallet's change address, so nobody is paid.
@@ -218,8 +225,14 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         let attempts = authorised.attempts();
         let tokens = authorised.tokens();
         let from = AddressPath::OWN;
-        let context =
-            |(holding, key)| WalletContext { holding, key, tokens, from, transfer: None, intent: None };
+        let context = |(holding, key)| WalletContext {
+            holding,
+            key,
+            tokens,
+            from,
+            transfer: None,
+            intent: None,
+        };
         Self {
             attempts,
             wallet: context((authorised.holding(), authorised.key())).paying(&attempts.request),

@@ -3,10 +3,11 @@
 
 use crate::check_content;
 use strongroom_domain::{
-    Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp, UnreadableEntry,
+    Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp,
+    UnreadableEntry,
     audit::{VerifiedState, Violation, decide_entry},
 };
-use strongroom_eventlog::{HashChain, ChainError};
+use strongroom_eventlog::{ChainError, HashChain};
 
 /// Returns the events that the server may append for a command. There are none if it changes nothing.
 pub fn admit(

@@ -3,7 +3,7 @@
 
 use crate::DecodedTx;
 use std::collections::BTreeSet;
-use strongroom_domain::{Refusal, ErrorCode, Timestamp, wallet::SingleUse};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp, wallet::SingleUse};
 
 /// The time after its expiry in which a transaction can still get into a block, in seconds. Nodes compare the
 /// expiry with the time of the chain's head, and the newest blocks can be replaced.

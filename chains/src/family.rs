@@ -6,18 +6,18 @@
 //! [`ChainFamily::assemble`] adds the signatures.
 
 use crate::{
-    AddressError, KeyAddressError, KeyError, MessageScheme, Payable, Payee, Planner, SigningPayload,
-    bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at, ethereum::Ethereum, hd::point_at,
-    key_address, lightning::Lightning, solana::Solana, tron::Tron,
+    AddressError, KeyAddressError, KeyError, MessageScheme, Payable, Payee, Planner,
+    SigningPayload, bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at, ethereum::Ethereum,
+    hd::point_at, key_address, lightning::Lightning, solana::Solana, tron::Tron,
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, ErrorCode, State, Timestamp,
-    TokenId, Tokens, TransferId, Txid, WalletId,
+    Address, AddressPath, Amount, Asset, Bytes, ErrorCode, Intent, Network, Refusal, State,
+    Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme, Protocol},
     transfer::TransferRequest,
-    wallet::{Utxo, ActiveWallet, SingleUse},
+    wallet::{ActiveWallet, SingleUse, Utxo},
 };
 
 /// A chain family: networks with the same formats.
@@ -79,7 +79,11 @@ pub trait ChainFamily: MessageScheme {
     /// Reads an unsigned transaction of this wallet. Refuses everything that Strongroom would not
     /// have written: unknown fields, second encodings, other versions, contract calls that don't
     /// pay a token.
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError>;
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError>;
 
     /// Adds the signatures of the wallet's key, in the order of [`DecodedTx::sign`], after verifying
     /// each. Use [`crate::bitcoin::multisig`] for cosigners' signatures.
@@ -115,7 +119,11 @@ pub trait ChainFamily: MessageScheme {
     }
 
     /// The change in a signed transaction that was checked before.
-    fn change(&self, _context: &WalletContext<'_>, _raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(
+        &self,
+        _context: &WalletContext<'_>,
+        _raw: &Bytes,
+    ) -> Result<Vec<Utxo>, TransactionError> {
         Ok(Vec::new())
     }
 

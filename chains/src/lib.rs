@@ -73,13 +73,13 @@ pub use check::{CheckedTx, TransferContext, check, check_content};
 pub use entry::{InvalidEntry, LogVerifier, accept, admit};
 pub use exclusion::ConflictSet;
 pub use family::{
-    WalletContext, DecodedTx, FAMILIES, ChainFamily, Payment, Sender, SignedTx, TransactionError, family,
-    planner,
+    ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
+    family, planner,
 };
 pub use key_address::{KeyAddressError, address_at, key_address};
 pub use message::{Message, MessageScheme, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
-pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, TxParams, StuckTransfer};
+pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TxParams};
 pub use policy::{PolicyAddressError, canonicalise};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;

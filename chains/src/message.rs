@@ -4,8 +4,8 @@
 
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
-    Address, Network, Refusal, ErrorCode,
-    clearance::{ScreeningSubject, Answered, AddressOwnershipProof},
+    Address, ErrorCode, Network, Refusal,
+    clearance::{AddressOwnershipProof, Answered, ScreeningSubject},
     statement,
 };
 

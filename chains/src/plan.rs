@@ -1,15 +1,16 @@
 //! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
 //! and the earlier attempts. `plan.rs` in each family's folder does the planning.
 
-use crate::{WalletContext, ChainFamily, TransactionError};
+use crate::{ChainFamily, TransactionError, WalletContext};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Network, Refusal, ErrorCode, Spends, State, AssetAmounts, Tokens, Txid,
+    AddressPath, Amount, AssetAmounts, Bytes, ErrorCode, Network, Refusal, Spends, State, Tokens,
+    Txid,
     call::Function,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
-    wallet::{Utxo, Funds, Tier},
+    wallet::{Funds, Tier, Utxo},
 };
 
 /// The planning of a family's transactions. Only the server uses it.
@@ -199,7 +200,10 @@ pub(crate) struct Utxos<'a> {
 }
 
 impl<'a> Utxos<'a> {
-    pub(crate) fn for_request(payer: &'a Payer, request: &TransferRequest) -> Result<Self, PlanError> {
+    pub(crate) fn for_request(
+        payer: &'a Payer,
+        request: &TransferRequest,
+    ) -> Result<Self, PlanError> {
         let free = payer.funds.coins()?.free.values().cloned().collect();
         // An internal move that nobody approves spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());

@@ -1,6 +1,6 @@
 //! The chain-specific parts of a policy: allowlist addresses, contract functions and token IDs.
 
-use strongroom_domain::{Refusal, ErrorCode, policy::Policy};
+use strongroom_domain::{ErrorCode, Refusal, policy::Policy};
 
 use crate::{parse_listed_address, parse_token, planner};
 
@@ -27,7 +27,10 @@ pub fn canonicalise(policy: &mut Policy) -> Result<(), PolicyAddressError> {
             planner(destination.network)
                 .and_then(|planner| planner.check_function(destination.network, function))
                 .map_err(|error| {
-                    Refusal::new(ErrorCode::PolicyInvalid, format!("{}: {error}", destination.label))
+                    Refusal::new(
+                        ErrorCode::PolicyInvalid,
+                        format!("{}: {error}", destination.label),
+                    )
                 })?;
         }
     }

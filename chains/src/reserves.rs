@@ -1,11 +1,11 @@
 //! The wallets of a proof of reserves: verifies the signatures of their keys, and lists what
 //! auditors need to verify them with other software.
 
-use crate::{WalletContext, Sender, TransactionError, family::bad, messages};
+use crate::{Sender, TransactionError, WalletContext, family::bad, messages};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Address, Asset, Bytes, ClientId, Refusal, ErrorCode, State, TokenId, WalletId,
+    AccountId, Address, Asset, Bytes, ClientId, ErrorCode, Refusal, State, TokenId, WalletId,
     reserves::Proven, statement,
 };
 
@@ -76,7 +76,8 @@ pub fn wallet_lines(state: &State) -> Vec<u8> {
 }
 
 fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
-    let WalletContext { holding, key, tokens, .. } = WalletContext::from_state(state, wallet).ok()?;
+    let WalletContext { holding, key, tokens, .. } =
+        WalletContext::from_state(state, wallet).ok()?;
     let reserve = state.reserves.open()?.wallets.get(&wallet)?;
     let signed = reserve.signature.as_deref().and_then(|signature| {
         let (sender, text) = signature_request(state, wallet).ok()?;

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
 
 use crate::{
-    CheckedList, OpenApprovalKey, CliOutput, ServerClient, UserConfigFile, together::left_out_lines,
-    wait_for,
+    CheckedList, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
+    together::left_out_lines, wait_for,
 };
 
 #[derive(Args)]

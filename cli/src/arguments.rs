@@ -5,7 +5,7 @@ use clap::{Parser, Subcommand};
 use strongroom_secrets::LogOutput;
 
 use crate::{
-    Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest, CliOutput,
+    Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
     SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, charter::CharterCommand,
     demo, explain_refusal, follow, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, resumption::LedgerCommand, wait_for,

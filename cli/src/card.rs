@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{
-    Invitation, ServiceKind, SecretId, TokenText,
+    Invitation, SecretId, ServiceKind, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
 use strongroom_domain::{Digest, PersonId, charter::card_digits, policy::Label};

@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, ErrorCode,
+    Bytes, Digest, ErrorCode, LogId, PersonId, Refusal,
     approval_key::VoteEvidence,
     charter::{CharterText, FoundingSignature, Person},
     policy::Label,
@@ -21,7 +21,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, read_secret_text};
 
 use crate::{
-    OpenApprovalKey, CliOutput, UserConfigFile, cant_read,
+    CliOutput, OpenApprovalKey, UserConfigFile, cant_read,
     card::{approver_digits, write_public},
     read_json,
 };

@@ -65,8 +65,8 @@ pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
 pub use terminal::{
-    CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, read_text,
-    run_main, wait_for,
+    CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json,
+    read_text, run_main, wait_for,
 };
 pub use together::CheckedList;
 pub use user_config::{

@@ -43,7 +43,11 @@ struct ProposedKey {
 }
 
 impl WalletNew {
-    pub(crate) async fn create(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) async fn create(
+        &self,
+        config: &UserConfigFile,
+        say: &mut CliOutput<'_>,
+    ) -> Result<()> {
         let server = config.connect()?;
         let network = self.network;
         let file = config.path()?.with_extension(format!("new-{network}-wallet.json"));

@@ -9,7 +9,7 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Command, MoveLimits, Network, Refusal, ErrorCode, State, Stream, Timestamp, TransferId,
+    Amount, Command, ErrorCode, MoveLimits, Network, Refusal, State, Stream, Timestamp, TransferId,
     account::ActiveAccount,
     allowance_move,
     charter::Role,

@@ -12,7 +12,7 @@ use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
     charter::Role,
     check_deposit_observed,
-    clearance::{ScreeningSubject, ScreeningCheck, Clearance, Party},
+    clearance::{Clearance, Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     deposit::Deposit,
     objection,
@@ -133,7 +133,10 @@ impl Clearances {
         if now >= clear_by {
             return self.execute(Command::ExpireTransfer { transfer }).await;
         }
-        match self.0.read(|state| clearance_status(state, &ScreeningSubject::Transfer(transfer), now))? {
+        match self
+            .0
+            .read(|state| clearance_status(state, &ScreeningSubject::Transfer(transfer), now))?
+        {
             ClearanceStatus::Clear => self.execute(Command::ClearTransfer { transfer }).await,
             other @ (ClearanceStatus::Waits(_) | ClearanceStatus::Refused(_)) => {
                 Ok(Next::Wait(wait(&other).until(clear_by)))
@@ -152,7 +155,10 @@ impl Clearances {
             return Ok(Next::Wait(wait_for_observers(refusal)));
         }
         let now = self.0.now();
-        match self.0.read(|state| clearance_status(state, &ScreeningSubject::Deposit(deposit), now))? {
+        match self
+            .0
+            .read(|state| clearance_status(state, &ScreeningSubject::Deposit(deposit), now))?
+        {
             ClearanceStatus::Clear => {
                 let credit = Command::CreditDeposit { deposit, confirmations };
                 self.execute(credit).await

@@ -1,7 +1,7 @@
 //! Reads from the log's state what several jobs need.
 
 use strongroom_domain::{
-    KeyId, Network, Refusal, ErrorCode, SignerId, State, WalletId, check_trusted,
+    ErrorCode, KeyId, Network, Refusal, SignerId, State, WalletId, check_trusted,
     key::{ActiveKey, Key},
     wallet::ActiveWallet,
 };

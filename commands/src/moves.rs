@@ -18,12 +18,12 @@ use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, FeeBudget, Command, Intent, MoveLimits, Network,
-    Refusal, ErrorCode, State, Stream, Timestamp, Tokens, TransferId, WalletId,
+    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent, MoveLimits,
+    Network, Refusal, State, Stream, Timestamp, Tokens, TransferId, WalletId,
     charter::Role,
     key::ActiveKey,
     transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
-    wallet::{AddressDerived, Funds, ActiveWallet, Wallet},
+    wallet::{ActiveWallet, AddressDerived, Funds, Wallet},
 };
 
 mod choice;
@@ -86,7 +86,11 @@ impl Job for Moves {
         network.map_or_else(String::new, |network| network.to_string())
     }
 
-    async fn step(&self, wallet: &WalletId, memory: &mut InternalTransferScratch) -> Result<Next, StepError> {
+    async fn step(
+        &self,
+        wallet: &WalletId,
+        memory: &mut InternalTransferScratch,
+    ) -> Result<Next, StepError> {
         memory.rejected.forget(self.bus.now());
         let next = self.advance(*wallet, memory).await?;
         Ok(memory.rejected.explain(next, self.bus.now()))
@@ -95,7 +99,11 @@ impl Job for Moves {
 
 impl Moves {
     /// Does a wallet's next step, for which it may first have to ask for the network's fees.
-    async fn advance(&self, wallet: WalletId, memory: &mut InternalTransferScratch) -> Result<Next, StepError> {
+    async fn advance(
+        &self,
+        wallet: WalletId,
+        memory: &mut InternalTransferScratch,
+    ) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
         let mut quote = None;
         let command = loop {
@@ -392,10 +400,16 @@ const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Waits. Raises an alarm if the account that pays the fees, or the address that pays for gas, has less than a day's
 /// upkeep may cost.
-fn wait_with_gas_alarm(state: &State, from: &ActiveWallet, limits: &MoveLimits, wait: Wait) -> Step {
+fn wait_with_gas_alarm(
+    state: &State,
+    from: &ActiveWallet,
+    limits: &MoveLimits,
+    wait: Wait,
+) -> Step {
     let native = from.network.native_asset();
     let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
-    let in_account = claim.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
+    let in_account =
+        claim.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
     let free = from.funds.free(native);
     let low = if limits.rotation.is_some() {
         None
@@ -479,8 +493,13 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         fee_cap,
         ..own_intent(input, limits, asset, amount, destination)
     };
-    let internal =
-        InternalTransfer { from: load.from, to, rotation: limits.rotation, utxos: coins, allows: None };
+    let internal = InternalTransfer {
+        from: load.from,
+        to,
+        rotation: limits.rotation,
+        utxos: coins,
+        allows: None,
+    };
     let requested = MoveRequested { intent, internal };
     Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
 }

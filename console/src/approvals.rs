@@ -10,7 +10,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AccountId, Amount, ClientId, PersonId, ProposalId, Refusal, ErrorCode, State,
+    AccountId, Amount, ClientId, ErrorCode, PersonId, ProposalId, Refusal, State,
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, TransferAnomaly},

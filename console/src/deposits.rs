@@ -4,7 +4,7 @@ use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Amount, Asset, ClearanceStatus,
-    clearance::{ScreeningSubject, Party},
+    clearance::{Party, ScreeningSubject},
     clearance_status,
 };
 use strongroom_projections::{DEPOSITS, Filter, Row};

@@ -7,7 +7,7 @@ use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Address, Amount, Asset, Network,
     charter::CharterInForce,
-    policy::{RuleEffect, Destination, Policy, Scope},
+    policy::{Destination, Policy, RuleEffect, Scope},
 };
 use strongroom_projections::{DESTINATIONS, Row};
 
@@ -137,7 +137,11 @@ fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut Destina
 }
 
 /// The scopes of the rules with this demand that can apply to a payment to the destination.
-fn scopes<'a>(policy: &'a Policy, demand: &RuleEffect, destination: &Destination) -> Vec<&'a Scope> {
+fn scopes<'a>(
+    policy: &'a Policy,
+    demand: &RuleEffect,
+    destination: &Destination,
+) -> Vec<&'a Scope> {
     let network = &destination.network;
     let rules = policy.rules.iter().filter(|rule| rule.demand == *demand);
     let can_apply = |scope: &&Scope| {

@@ -11,7 +11,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{signers::SignerStats, transfer::Transfers, worker::Job as _};
 use strongroom_domain::{SignerId, Timestamp, labels::LabelTarget};
-use strongroom_projections::{FREEZES, Filter, REFUSALS, Projection, Row, SIGNERS};
+use strongroom_projections::{FREEZES, Filter, Projection, REFUSALS, Row, SIGNERS};
 use uuid::Uuid;
 
 use crate::{

@@ -18,8 +18,9 @@ use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, Tokens, TransferId,
     WalletId,
     policy::{
-        AllowlistDates, Approvals, PolicyInput, RuleEffect, Destination, PolicyContext, FeeCap, Groups, Label,
-        LimitPer, Policy, PolicyRule, Requirement, Scope, Velocity, VelocityLimit,
+        AllowlistDates, Approvals, Destination, FeeCap, Groups, Label, LimitPer, Policy,
+        PolicyContext, PolicyInput, PolicyRule, Requirement, RuleEffect, Scope, Velocity,
+        VelocityLimit,
     },
     price::Prices,
     usage::{CountedRequest, Usage},

@@ -1,7 +1,7 @@
 //! Limits what internal moves may cost, because nobody approves them one by one. Each must be worth
 //! its cost, and a quorum limits the total of each rotation and of each day's upkeep.
 
-use crate::{Amount, FundsModel, Refusal, ErrorCode, Timestamp, TransferId};
+use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

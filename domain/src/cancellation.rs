@@ -11,10 +11,10 @@
 //! unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, Intent, Refusal, ErrorCode, State, Txid, WalletId, decision,
+    AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId, decision,
     observation::{ChainFact, Observations},
     transfer::{Transfer, TransferEvent, TransferRequest},
-    wallet::{Utxo, OutPoint, Wallet, tokens_in},
+    wallet::{OutPoint, Utxo, Wallet, tokens_in},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,9 @@
 //! Nobody can use a forgotten id again, because a new one must be higher than all of them. That is no obstacle: an id
 //! begins with its date, like a UUID of version 7. Deposits have ids without a date, so the height of their block counts.
 
-use crate::{DepositId, Network, ProposalId, Refusal, ErrorCode, Timestamp, TransferId, usage::hour_of};
+use crate::{
+    DepositId, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, usage::hour_of,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -25,7 +25,7 @@ use crate::{
     statement::Answer,
     subjects,
     transfer::{self, AttemptAuthorised, AttemptRefused, AttemptSigned},
-    wallet::{AddressDerived, Utxo, OutPoint, Tier},
+    wallet::{AddressDerived, OutPoint, Tier, Utxo},
 };
 use serde::{Deserialize, Serialize};
 

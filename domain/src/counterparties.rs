@@ -3,8 +3,8 @@
 //! institution.
 
 use crate::{
-    Aggregate, Corrupt, Digest, ProposalId, Refusal, ErrorCode, Timestamp, event::events, policy::Label,
-    text::named_enum,
+    Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, event::events,
+    policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

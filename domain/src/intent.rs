@@ -2,8 +2,8 @@
 //! nonces and fee rates are chosen later, for each attempt.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Digest, Network, Refusal, ErrorCode, AssetAmounts, Timestamp, TransferId,
-    WalletId, call::Call, policy::Label,
+    AccountId, Address, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Refusal,
+    Timestamp, TransferId, WalletId, call::Call, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@
 //! opened, and must stay the same while people sign it.
 
 use crate::{
-    AccountId, Aggregate, ClientId, Corrupt, ProposalId, Refusal, ErrorCode, SignerId, TextError,
+    AccountId, Aggregate, ClientId, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, TextError,
     Timestamp, WalletId, event::events, policy::Label, text::as_text,
 };
 use serde::{Deserialize, Serialize};
@@ -143,10 +143,12 @@ impl Aggregate for Labels {
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labelled.is_relied_on() => ErrorCode::LabelState.refuse(format!(
-                "approvers know this {} as {before}: a quorum must agree to another label",
-                labelled.kind()
-            )),
+            (Some(before), None) if labelled.is_relied_on() => {
+                ErrorCode::LabelState.refuse(format!(
+                    "approvers know this {} as {before}: a quorum must agree to another label",
+                    labelled.kind()
+                ))
+            }
             (Some(_) | None, _) => Ok(vec![changed.into()]),
         }
     }

@@ -128,7 +128,7 @@ pub use item::NftId;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
-pub use refusal::{Refusal, ErrorCode};
+pub use refusal::{ErrorCode, Refusal};
 pub use state::State;
 pub use stream::Stream;
 pub use strongroom_eventlog::{Digest, Head, Position, Timestamp};

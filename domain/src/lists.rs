@@ -5,7 +5,7 @@
 //! may lack addresses that are still listed.
 
 use crate::{
-    Address, Aggregate, Corrupt, Digest, ProposalId, Refusal, ErrorCode, Timestamp,
+    Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp,
     charter::ServiceAccountSignature,
     event::events,
     policy::{Label, ListRules},

@@ -3,7 +3,7 @@
 //! order takes effect only once, however often the server requests it.
 
 use crate::{
-    AccountId, Command, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId,
+    AccountId, Command, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
     id::{dated, is_derived},
     policy::Label,
     proposal::Subject,

@@ -118,7 +118,8 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
     let events = elements.zip(1..).map(|(element, number)| decode_event(element, number));
     let events = events.collect::<Result<Vec<_>, _>>()?;
     check_edition_is_known(&events)?;
-    let is_canonical = RecordedEntry::payload(&command, &events).is_ok_and(|written| written == bytes);
+    let is_canonical =
+        RecordedEntry::payload(&command, &events).is_ok_and(|written| written == bytes);
     if is_canonical { Ok((command, events)) } else { Err(Unreadable::Spelling) }
 }
 

@@ -5,14 +5,14 @@
 //! transfers. What is over is forgotten after about a week (`closed.rs`).
 
 use crate::{
-    AccountId, Address, Aggregate as _, Amount, Asset, FeeBudget, Cancellations, ClearanceId,
-    ClientId, Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network,
+    AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClearanceId, ClientId,
+    Corrupt, DepositId, Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network,
     PaymentRequest, PersonId, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream,
     Timestamp, Tokens, TransferId, WalletId,
-    account::{Account, AccountEvent, ActiveAccount, AccountTotals},
+    account::{Account, AccountEvent, AccountTotals, ActiveAccount},
     call::Allowance,
     charter::Charter,
-    clearance::{ScreeningSubject, Clearance},
+    clearance::{Clearance, ScreeningSubject},
     clients::Clients,
     closed::{ClosedItem, ClosedItems, FORGOTTEN_AT_ONCE},
     counterparties::Counterparties,

@@ -2,8 +2,8 @@
 //! id, and says nothing else about them.
 
 use crate::{
-    Aggregate, Corrupt, Digest, Refusal, ErrorCode, SubjectId, Timestamp, charter::ServiceAccountSignature,
-    event::events, policy::Label, text::named_enum,
+    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp,
+    charter::ServiceAccountSignature, event::events, policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -174,7 +174,8 @@ impl DataSubjects {
             return ErrorCode::SubjectInvalid.refuse("it names no purpose");
         }
         if erased.purposes.contains(&Purpose::Case) {
-            return ErrorCode::SubjectInvalid.refuse("the log must not show whether there was a case");
+            return ErrorCode::SubjectInvalid
+                .refuse("the log must not show whether there was a case");
         }
         let is_old = |purpose: &Purpose| {
             self.erased_at(erased.subject, *purpose).is_some_and(|at| erased.signed.at < at)

@@ -50,7 +50,11 @@ impl Changes {
     }
 
     /// Applies the next entry of a log that the caller has verified. Returns the rows that it changed.
-    pub fn apply(&self, recorded: RecordedEntry, actor: String) -> Result<Vec<RowChange>, RunError> {
+    pub fn apply(
+        &self,
+        recorded: RecordedEntry,
+        actor: String,
+    ) -> Result<Vec<RowChange>, RunError> {
         let position = recorded.head.position;
         apply::batch(&self.db, &[Entry { recorded, actor }])?;
         let written = mem::take(&mut *self.written.lock().unwrap_or_else(PoisonError::into_inner));

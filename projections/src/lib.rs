@@ -58,7 +58,7 @@ mod search;
 mod totals;
 mod view;
 
-pub use changes::{RowChange, Changes};
+pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
 pub use error::{Behind, FoldError, OpenError, QueryError, RunError};
 pub use read_model::Projections;

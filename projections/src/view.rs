@@ -365,7 +365,11 @@ impl<'a> View<'a> {
         Ok(rows)
     }
 
-    fn read(&self, report: &'static Projection, stored: &rusqlite::Row<'_>) -> Result<Row, QueryError> {
+    fn read(
+        &self,
+        report: &'static Projection,
+        stored: &rusqlite::Row<'_>,
+    ) -> Result<Row, QueryError> {
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
         let mut index = FIRST_OWN_COLUMN;
@@ -499,7 +503,12 @@ mod tests {
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.
-    fn plan(view: &View<'_>, report: &'static Projection, filter: &Filter, index: &str) -> Vec<String> {
+    fn plan(
+        view: &View<'_>,
+        report: &'static Projection,
+        filter: &Filter,
+        index: &str,
+    ) -> Vec<String> {
         let mut steps = Vec::new();
         for page in [Page::newest(100), Page::newest(100).after(7)] {
             for (part, part_values) in page_parts(report, filter, page).unwrap() {

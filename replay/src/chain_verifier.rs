@@ -8,7 +8,7 @@ use crate::{
 };
 use serde::Serialize;
 use strongroom_domain::charter::{LogResumed, Resumption};
-use strongroom_eventlog::{HashChain, ChainError, Digest, Frontier, Head, TreeHead};
+use strongroom_eventlog::{ChainError, Digest, Frontier, HashChain, Head, TreeHead};
 
 /// What the auditor knows about a log from elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -86,7 +86,9 @@ impl Feed<'_> {
     /// Returns the next entry, or `None` at the end.
     pub(crate) fn next(&mut self) -> Result<Option<Prepared>, Finding> {
         match self {
-            Self::Direct(source) => Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Rules))),
+            Self::Direct(source) => {
+                Ok(source.read()?.map(|raw| Prepared::from_raw(raw, Depth::Rules)))
+            }
             Self::Threads(threads) => threads.next(),
         }
     }

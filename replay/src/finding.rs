@@ -3,7 +3,7 @@
 
 use std::{fmt::Display, path::Path};
 use strongroom_domain::{
-    DecodeError, Refusal, ErrorCode, Unreadable, UnreadableEntry, audit::Violation,
+    DecodeError, ErrorCode, Refusal, Unreadable, UnreadableEntry, audit::Violation,
 };
 use strongroom_eventlog::{ChainError, Head, export::ExportError};
 
@@ -183,7 +183,9 @@ impl From<Violation> for Finding {
 
 /// Distinguishes invalid signatures from other violations.
 fn fault_of(rule: ErrorCode) -> Fault {
-    if [ErrorCode::ApprovalSignature, ErrorCode::CharterSignature, ErrorCode::CeremonySignature].contains(&rule) {
+    if [ErrorCode::ApprovalSignature, ErrorCode::CharterSignature, ErrorCode::CeremonySignature]
+        .contains(&rule)
+    {
         Fault::BadSignature
     } else {
         Fault::Violation

@@ -3,8 +3,8 @@
 use crate::name::{NameChange, name_change};
 use strongroom_domain::{RecordedEntry, UnreadableEntry};
 use strongroom_eventlog::{
-    HashChain, ChainError, Digest, EntryError, EntryRef, Head, Payload, PayloadError, export::RawEntry,
-    leaf_hash,
+    ChainError, Digest, EntryError, EntryRef, HashChain, Head, Payload, PayloadError,
+    export::RawEntry, leaf_hash,
 };
 
 /// An entry as the source returned it.

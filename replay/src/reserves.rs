@@ -277,9 +277,10 @@ pub fn reserves(
     let (Some((position, sealed)), Ok(open)) = (sealed, state.reserves.current(number)) else {
         return Err(match state.reserves.current(number) {
             Ok(_) => Finding::truncated(state.head, format!("the seal of epoch {number}")),
-            Err(_) => {
-                Finding::from_fault(Fault::NotThere, format!("the log doesn't seal an epoch {number}"))
-            }
+            Err(_) => Finding::from_fault(
+                Fault::NotThere,
+                format!("the log doesn't seal an epoch {number}"),
+            ),
         });
     };
     let Some((facts, claims)) = owed.found() else {

@@ -11,8 +11,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use strongroom_eventlog::Head;
-use strongroom_eventlog::export::{RawEntry, ExportReader};
-use strongroom_store::{LogLocation, StoreOptions, RawLog, RawRow};
+use strongroom_eventlog::export::{ExportReader, RawEntry};
+use strongroom_store::{LogLocation, RawLog, RawRow, StoreOptions};
 
 /// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";

@@ -4,11 +4,11 @@
 use crate::finding::{Fault, Finding};
 use std::fmt::Display;
 use strongroom_chains::{
-    WalletContext, KeyAddressError, TransferContext,
+    KeyAddressError, TransferContext, WalletContext,
     backup::{CommitmentError, check_commitment},
     bitcoin::{
         Chain,
-        multisig::{PartialSignatures, CosignerSet, CosignerSetError, UnsignedTx},
+        multisig::{CosignerSet, CosignerSetError, PartialSignatures, UnsignedTx},
     },
     family,
     spend_proof::{SpendProofError, check_proven, verify_cosigner},
@@ -140,8 +140,8 @@ fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), E
         return Ok(());
     }
     let attempt = attempts(state, id)?.current.attempt;
-    let checked =
-        TransferContext::from_state(state, id).and_then(|context| strongroom_chains::check(&context, time));
+    let checked = TransferContext::from_state(state, id)
+        .and_then(|context| strongroom_chains::check(&context, time));
     checked.map(drop).map_err(|refusal| EventError::Attempt { attempt, reason: refusal.reason })
 }
 

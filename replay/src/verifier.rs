@@ -96,7 +96,9 @@ impl Verifier {
         let recorded = match &prepared.recorded {
             Some(Ok(recorded)) => recorded,
             Some(Err(error)) => return Err(error.clone().into()),
-            None => return Err(Finding::from_fault(Fault::Unreadable, "the entry was not decoded")),
+            None => {
+                return Err(Finding::from_fault(Fault::Unreadable, "the entry was not decoded"));
+            }
         };
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();

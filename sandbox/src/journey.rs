@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Asset, FundsModel, NftId, Network, SignatureKind, Token, TokenId,
+    Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     key::{KeyScheme as Kept, Protocol},
     policy::{
-        Approvals, RuleEffect, FeeCap, Label, OwnNode, Policy, PolicyRule, Requirement, Scope, Upkeep,
-        WalletCeiling,
+        Approvals, FeeCap, Label, OwnNode, Policy, PolicyRule, Requirement, RuleEffect, Scope,
+        Upkeep, WalletCeiling,
     },
     wallet::Tier,
 };

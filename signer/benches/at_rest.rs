@@ -33,7 +33,7 @@ use chacha20poly1305::{
     KeyInit, XChaCha20Poly1305, XNonce,
     aead::{Aead, Payload},
 };
-use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
+use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultKek};
 use strongroom_secrets::{IfExists, KeySource, Sealer, Secret};
 use strongroom_vault::{Vault, VaultConfig};
 use vault::TestVault;

@@ -18,7 +18,7 @@ use cryptoki::{
     types::AuthPin,
 };
 use strongroom_keystore::HsmConfig;
-use strongroom_keystore::pkcs11::{KeyKind, HsmToken, HsmError};
+use strongroom_keystore::pkcs11::{HsmError, HsmToken, KeyKind};
 use uuid::Uuid;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;

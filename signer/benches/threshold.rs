@@ -21,8 +21,8 @@ use strongroom_signer::{
     dkls::Dkls23,
     sealing::{MessageContext, SealingKey},
     threshold::{
-        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
-        RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol as _,
+        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
+        RoundOutcome, RoundOutput, SigningPayload, SigningSession, ThresholdProtocol as _,
     },
 };
 use uuid::Uuid;

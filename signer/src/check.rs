@@ -2,10 +2,11 @@
 //! does.
 
 use strongroom_chains::{
-    self as chains, ConflictSet, Sender, SignedTx, SigningPayload, TransactionError, TransferContext,
+    self as chains, ConflictSet, Sender, SignedTx, SigningPayload, TransactionError,
+    TransferContext,
 };
 use strongroom_domain::{
-    AddressPath, Bytes, KeyId, Network, Refusal, ErrorCode, SignerId, Timestamp, TransferId,
+    AddressPath, Bytes, ErrorCode, KeyId, Network, Refusal, SignerId, Timestamp, TransferId,
     audit::SignableAttempt, key::ActiveKey, transfer::ReturnPurpose,
 };
 

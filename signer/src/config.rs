@@ -7,7 +7,7 @@ use std::{
 
 use crate::Failure;
 use serde::Deserialize;
-use strongroom_keystore::{KeyStores, KeyStoresError, Sealing, HsmConfig, VaultConfig};
+use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, Sealing, VaultConfig};
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use strongroom_domain::{Refusal, ErrorCode, Timestamp};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp};
 use strongroom_eventlog::{Cosigner, KeyName};
 
 use crate::follower::SKEW_S;

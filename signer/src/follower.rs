@@ -10,8 +10,8 @@ use std::{fs::File, io::BufReader, path::Path};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::{InvalidEntry, LogVerifier, accept};
 use strongroom_domain::{
-    Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
-    Timestamp, TransferId, Unreadable, UnreadableEntry,
+    ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, SignerId, State,
+    Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{VerifiedState, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
     protocol::{LogEntry, SignedHead},
@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{
     Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
-    export::{ExportError, RawEntry, ExportReader},
+    export::{ExportError, ExportReader, RawEntry},
 };
 use thiserror::Error;
 
@@ -27,7 +27,7 @@ pub use crate::pinned::TrustAnchor;
 
 use crate::{
     Failure,
-    arrivals::{Arrival, Arrivals, KnownArrivals, ArrivalMark},
+    arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
     coverage::WitnessProgress,
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
@@ -305,7 +305,11 @@ impl Follower {
 
     /// Applies a verified entry. If it breaks a rule, this signer stops following the log, because the
     /// state may contain a part of the entry.
-    fn apply(&mut self, recorded: &RecordedEntry, arrived_at: Timestamp) -> Result<(), FollowError> {
+    fn apply(
+        &mut self,
+        recorded: &RecordedEntry,
+        arrived_at: Timestamp,
+    ) -> Result<(), FollowError> {
         let applied = self.replayed.apply(recorded, Trust::Nothing, self.pinned.signer, arrived_at);
         if let Err(violation) = applied {
             return Err(self.halt(violation.to_string()));
@@ -552,7 +556,8 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
             | Unreadable::Event(_)
             | Unreadable::Edition(_)
     );
-    let rule = if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };
+    let rule =
+        if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };
     Refusal::new(rule, error.to_string())
 }
 

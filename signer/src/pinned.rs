@@ -2,7 +2,7 @@
 //! this signer with its own keys.
 
 use strongroom_domain::{
-    Command, Digest, Event, Position, RecordedEntry, Refusal, ErrorCode, SignerId,
+    Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
     charter::{CharterEvent, Enrolment, LogResumed, SignerChange},
 };
 
@@ -20,7 +20,10 @@ pub struct TrustAnchor {
 
 /// Checks that entry 1 is the pinned one, and that the charter lists this signer only with its own
 /// keys.
-pub(crate) fn check_founding(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
+pub(crate) fn check_founding(
+    recorded: &RecordedEntry,
+    pinned: &TrustAnchor,
+) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
         return check_enrolment(recorded, pinned);
     }

@@ -140,7 +140,8 @@ pub(crate) fn finish(
     }
     let event = CharterEvent::from(certificate.clone()).into();
     let command = Command::ResumeLog(certificate.clone());
-    let continued = RecordedEntry::payload(&command, &[(Stream::Charter, event)]).unwrap_or_default();
+    let continued =
+        RecordedEntry::payload(&command, &[(Stream::Charter, event)]).unwrap_or_default();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {
         tracing::warn!(bytes = cut, entry = %from.position, "removed the abandoned end of the log copy");

@@ -8,7 +8,7 @@ use strongroom_secrets::Sealer;
 
 use crate::{
     Failure,
-    follower::{Follower, TrustAnchor, ReplayedState},
+    follower::{Follower, ReplayedState, TrustAnchor},
 };
 
 const FILE: &str = "snapshot";

@@ -17,7 +17,7 @@ use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
     consumption::Consumptions,
-    follower::{FollowError, Follower, JournalState, TrustAnchor, ReplayedState},
+    follower::{FollowError, Follower, JournalState, ReplayedState, TrustAnchor},
     journal::{Journal, JournalError},
     log_copy::LogCopyError,
 };

@@ -284,7 +284,8 @@ fn visit(export: &Path) {
         for first in (0..new).step_by(LINE) {
             let next_entry = |_| Some(LogEntry { entry: lines.next()?, payload: lines.next()? });
             let entries = (first..new).take(LINE).map_while(next_entry).collect();
-            serde_json::to_writer(&mut out, &SignerRequest::Extend { entries, signed_head: None }).unwrap();
+            serde_json::to_writer(&mut out, &SignerRequest::Extend { entries, signed_head: None })
+                .unwrap();
             out.write_all(b"\n").unwrap();
         }
         out.flush().unwrap();

@@ -7,7 +7,9 @@ use strongroom_domain::{PersonId, Timestamp, charter::Role};
 use strongroom_service::state::StateError;
 use uuid::Uuid;
 
-use super::{ApiTokenScope, Credentials, Grant, IDLE_S, MAX_S, Method, People, ApiTokens, allows, network};
+use super::{
+    ApiTokenScope, ApiTokens, Credentials, Grant, IDLE_S, MAX_S, Method, People, allows, network,
+};
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 const PERSON: PersonId = PersonId(Uuid::from_u128(1));

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    Bytes, Command, PersonId, ProposalId, Refusal, ErrorCode, State,
+    Bytes, Command, ErrorCode, PersonId, ProposalId, Refusal, State,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
     charter::{PeopleChange, Person, Role},

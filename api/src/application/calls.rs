@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use strongroom_api_types::RequestedCall;
 use strongroom_domain::{
-    Address, Asset, Refusal, ErrorCode, State,
+    Address, Asset, ErrorCode, Refusal, State,
     call::{Call, Function, ValueType},
 };
 

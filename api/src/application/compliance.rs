@@ -12,7 +12,7 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
-    charter::{ServiceAccount, Role, ServiceAccountSignature},
+    charter::{Role, ServiceAccount, ServiceAccountSignature},
     clearance::Answered,
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     lists::ListRead,
@@ -201,7 +201,8 @@ impl Application {
         call: Call<SetClientStatus>,
     ) -> Result<views::ClientStatusSet, Failure> {
         let SetClientStatus { client, status, record, signed } = call.request;
-        let author = signed.map_or(ClientStatusAuthor::Officer(call.caller.person), ClientStatusAuthor::Server);
+        let author = signed
+            .map_or(ClientStatusAuthor::Officer(call.caller.person), ClientStatusAuthor::Server);
         let response = json!({ "client": client, "status": status.name() });
         let status_set = ClientStatusSet { client, status, record, author };
         self.answer(&call.caller, call.once, Command::SetClientStatus(status_set), response).await

@@ -3,7 +3,7 @@
 //! also has *details*, for example a transfer's attempts.
 
 use serde_json::{Value, json};
-use strongroom_chains::{WalletContext, DecodedTx, Payment, family, hd::describe_path};
+use strongroom_chains::{DecodedTx, Payment, WalletContext, family, hd::describe_path};
 use strongroom_commands::{
     allowances::Allowances,
     ceremony::Ceremonies,
@@ -15,7 +15,7 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    AddressPath, Branch, Bytes, Intent, KeyId, Network, SignerId, State, AssetAmounts, Timestamp,
+    AddressPath, AssetAmounts, Branch, Bytes, Intent, KeyId, Network, SignerId, State, Timestamp,
     TransferId, WalletId,
     clearance::ScreeningSubject,
     key::{KeyScheme, Protocol},
@@ -23,8 +23,8 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_projections::{
-    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, QueryError, RESERVES,
-    Projection, Row, SIGNERS, TRANSFERS, WALLETS,
+    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, Projection, QueryError,
+    RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use super::{Application, keys::drill_due_at};

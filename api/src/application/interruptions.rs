@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use strongroom_commands::transfer::trusted_holders;
 use strongroom_domain::{
     KeyId, SignerId, State, WalletId,
-    freeze::{FreezeScope, ActiveFreeze},
-    key::{KeyScheme, Key},
+    freeze::{ActiveFreeze, FreezeScope},
+    key::{Key, KeyScheme},
     labels::LabelTarget,
 };
 

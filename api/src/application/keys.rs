@@ -10,7 +10,7 @@ use strongroom_chains::{
     backup::check_commitment,
     bitcoin::{
         Chain,
-        multisig::{KeyExpression, CosignerSet, CosignerSetError, ScriptType, shape_of},
+        multisig::{CosignerSet, CosignerSetError, KeyExpression, ScriptType, shape_of},
     },
     spend_proof::verify_cosigner,
 };
@@ -18,8 +18,8 @@ use strongroom_domain::{
     Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId,
     charter::Role,
     key::{
-        ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus, Protocol,
-        RecoveryDrilled,
+        ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus,
+        Protocol, RecoveryDrilled,
     },
     planned_change,
     policy::Label,
@@ -315,7 +315,8 @@ impl Application {
             Ok::<_, Failure>((holding.network, active))
         })?;
         let places = self.stop_if_corrupt(places_of(&active))?;
-        let chain = Chain::for_network(network).map_err(|error| Failure::Malformed(error.to_string()))?;
+        let chain =
+            Chain::for_network(network).map_err(|error| Failure::Malformed(error.to_string()))?;
         let [deposit, change] = places.descriptor.export_branches(chain.key_kind);
         Ok(views::WalletDescriptor {
             wallet: id.to_string(),

@@ -31,7 +31,7 @@ mod webhooks;
 pub use approvals::PasskeyToUse;
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
-pub use details::{ComputedField, COSIGNERS, Detail, columns, key_column, transfer_streams};
+pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
 pub use freezes::{Queue, Waiting};
 pub use metrics::Metrics;
 pub use once::IdempotentRequest;

@@ -6,7 +6,7 @@ use strongroom_api_types::OpenProposal;
 use strongroom_chains::{canonicalise, parse_address};
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
-    AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, ErrorCode, State,
+    AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
     charter::PeopleChange,
     deposit::Deposit,
     fact_content,
@@ -93,7 +93,8 @@ impl Application {
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let answer = self.answer(caller, once, command, response).await;
         if ordered.is_some()
-            && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) = answer
+            && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) =
+                answer
         {
             return Err(Failure::AlreadyProposed { refusal, proposal });
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
-    ENTRIES, Filter, Kind, PAGE_LIMIT, Page, QueryError, Projection, Row, TRANSFERS, View,
+    ENTRIES, Filter, Kind, PAGE_LIMIT, Page, Projection, QueryError, Row, TRANSFERS, View,
 };
 use tokio::time::Instant;
 

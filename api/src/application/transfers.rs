@@ -9,8 +9,8 @@ use strongroom_commands::{
     transfer::{FeeEstimate, check_payment, default_fee_cap, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Command, Event, Intent, PersonId, ProposalId, Refusal, ErrorCode,
-    State, Stream, TransferId,
+    AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, PersonId, ProposalId,
+    Refusal, State, Stream, TransferId,
     charter::Role,
     decide,
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap},

@@ -64,8 +64,12 @@ impl Application {
 fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> views::LimitUsed {
     let label_of = |labelled: LabelTarget| state.labels.get(labelled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
-        CountedFor::Wallet(id) => ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id))),
-        CountedFor::Client(id) => ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id))),
+        CountedFor::Wallet(id) => {
+            ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id)))
+        }
+        CountedFor::Client(id) => {
+            ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id)))
+        }
         CountedFor::Destination(network, address) => {
             let label = charter.policy.label(*network, address);
             ("destination", Some(address.to_string()), label.map(ToString::to_string))

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{
-    Command, Refusal, ErrorCode, SignerId, State,
+    Command, ErrorCode, Refusal, SignerId, State,
     charter::Role,
     key::Key,
     signer::Visited,

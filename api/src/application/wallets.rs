@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    GAP_LIMIT, Intent, KeyId, MoveLimits, Network, Refusal, ErrorCode, Timestamp, TransferId, WalletId,
+    ErrorCode, GAP_LIMIT, Intent, KeyId, MoveLimits, Network, Refusal, Timestamp, TransferId,
+    WalletId,
     account::NameRequested,
     charter::Role,
     check_label,
@@ -358,9 +359,9 @@ impl Application {
         let wallet: WalletId = call.id()?;
         let Call { caller, request: channel, once, .. } = call;
         let now = self.bus().now();
-        let account = self
-            .bus()
-            .read(|state| MoveLimits::for_wallet(state, wallet, now).map(|limits| limits.account))?;
+        let account = self.bus().read(|state| {
+            MoveLimits::for_wallet(state, wallet, now).map(|limits| limits.account)
+        })?;
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
         let transfer = TransferId(self.bus().new_id());

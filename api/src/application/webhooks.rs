@@ -81,7 +81,8 @@ impl Application {
     }
 
     pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {
-        self.bus().read(|state| state.labels.get(LabelTarget::Signer(signer)).map(ToString::to_string))
+        self.bus()
+            .read(|state| state.labels.get(LabelTarget::Signer(signer)).map(ToString::to_string))
     }
 
     /// Returns all webhooks, and how many of their messages wait or were given up.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use strongroom_domain::{Refusal, ErrorCode, charter::Role};
+use strongroom_domain::{ErrorCode, Refusal, charter::Role};
 
 use crate::{
     caller::{Caller, Credential},
@@ -260,7 +260,9 @@ impl Authorisation {
 
     /// Returns what happens to the operation while the server has too much to do.
     pub fn load(&self, operation: &str) -> LoadShedding {
-        self.permissions.get(operation).map_or(LoadShedding::MayBeRefused, |permission| permission.load)
+        self.permissions
+            .get(operation)
+            .map_or(LoadShedding::MayBeRefused, |permission| permission.load)
     }
 }
 

@@ -29,7 +29,7 @@ use crate::{
     failure::Failure,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
-    slots::{Holder, ConcurrencyLimiter},
+    slots::{ConcurrencyLimiter, Holder},
 };
 
 /// What both routes of GraphQL need.

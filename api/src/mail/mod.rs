@@ -21,7 +21,7 @@ use strongroom_domain::{
     ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
     charter::{Person, Role},
     check_deposit_observed,
-    clearance::{ScreeningSubject, ScreeningCheck, Party},
+    clearance::{Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     proposal::Proposal,
 };
@@ -256,7 +256,8 @@ impl LastMail {
 
 /// Whether observers have seen the deposit, and the sanctions lists are its only check that waits for officers.
 fn is_held_by_lists(state: &State, id: DepositId, now: Timestamp) -> bool {
-    let Ok(ClearanceStatus::Waits(waits)) = clearance_status(state, &ScreeningSubject::Deposit(id), now)
+    let Ok(ClearanceStatus::Waits(waits)) =
+        clearance_status(state, &ScreeningSubject::Deposit(id), now)
     else {
         return false;
     };

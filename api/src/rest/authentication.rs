@@ -10,7 +10,7 @@ use axum::{
     middleware::Next,
     response::Response,
 };
-use strongroom_domain::{Refusal, ErrorCode};
+use strongroom_domain::{ErrorCode, Refusal};
 
 use super::{Problem, Shared, operations};
 use crate::{

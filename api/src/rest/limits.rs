@@ -21,7 +21,7 @@ use crate::{
     caller::Caller,
     config::Limits,
     failure::Failure,
-    slots::{Holder, Slot, ConcurrencyLimiter},
+    slots::{ConcurrencyLimiter, Holder, Slot},
 };
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.
@@ -71,7 +71,11 @@ impl RateLimits {
     }
 
     /// `None`: the operation is served under any load.
-    pub(super) fn admit(&self, load: LoadShedding, caller: &Caller) -> Result<Option<Slot>, Failure> {
+    pub(super) fn admit(
+        &self,
+        load: LoadShedding,
+        caller: &Caller,
+    ) -> Result<Option<Slot>, Failure> {
         let slot = self.slot(load, Holder::Caller(caller.person))?;
         if slot.is_some() {
             self.take(caller)?;

@@ -6,7 +6,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
-use strongroom_domain::{Refusal, ErrorCode};
+use strongroom_domain::{ErrorCode, Refusal};
 use utoipa::ToSchema;
 
 use crate::failure::Failure;
@@ -56,7 +56,8 @@ impl ProblemDocument {
             ..new(&format!("refused/{rule}"), "Refused by a rule", status)
         };
         let refused = |refusal: &Refusal| {
-            let is_forbidden = matches!(refusal.rule, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
+            let is_forbidden =
+                matches!(refusal.rule, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
             let status = if is_forbidden { S::FORBIDDEN } else { S::UNPROCESSABLE_ENTITY };
             Self { detail: refusal.reason.clone(), ..by_rule(refusal.rule.id(), status) }
         };

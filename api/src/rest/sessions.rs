@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
-use super::{SignInState, Problem, json};
+use super::{Problem, SignInState, json};
 use crate::{
     access::{IDLE_S, MAX_S, Session, SignedIn},
     failure::Failure,
@@ -207,8 +207,10 @@ async fn finish_passkey(
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let PasskeyAnswer { ceremony, credential } = entrance.read_unauthenticated(from, request).await?;
-    Ok(entrance.session_response(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
+    let PasskeyAnswer { ceremony, credential } =
+        entrance.read_unauthenticated(from, request).await?;
+    Ok(entrance
+        .session_response(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
 }
 
 /// Signs in with an invitation.
@@ -224,7 +226,8 @@ async fn sign_in_by_invitation(
 ) -> Result<Response, Problem> {
     let InvitationSignIn { invitation } = entrance.read_unauthenticated(from, request).await?;
     let invitation = SecretText::new(invitation);
-    Ok(entrance.session_response(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
+    Ok(entrance
+        .session_response(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
 }
 
 /// Signs in with a recovery code.
@@ -238,8 +241,10 @@ async fn sign_in_by_recovery_code(
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let RecoveryCodeSignIn { name, recovery_code } = entrance.read_unauthenticated(from, request).await?;
-    Ok(entrance.session_response(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
+    let RecoveryCodeSignIn { name, recovery_code } =
+        entrance.read_unauthenticated(from, request).await?;
+    Ok(entrance
+        .session_response(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
 }
 
 /// Returns the caller's session.
@@ -285,7 +290,8 @@ async fn finish_step_up(
 ) -> Result<Response, Problem> {
     let PasskeyAnswer { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    Ok(entrance.session_response(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
+    Ok(entrance
+        .session_response(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
 }
 
 /// Returns all sessions of the caller.
@@ -351,8 +357,9 @@ async fn finish_new_passkey(
 ) -> Result<Response, Problem> {
     let NewPasskey { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    Ok(entrance
-        .session_response(&sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?))
+    Ok(entrance.session_response(
+        &sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?,
+    ))
 }
 
 /// Creates ten recovery codes for the caller, and deletes the old ones.

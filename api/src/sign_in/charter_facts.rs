@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_domain::{
     Digest, PersonId, State,
-    charter::{ServiceAccount, Role},
+    charter::{Role, ServiceAccount},
 };
 
 /// Calls a function once, with the newest state of the log. It returns nothing, because a trait object can't be

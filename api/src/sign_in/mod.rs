@@ -26,12 +26,12 @@ use std::{net::SocketAddr, sync::Arc};
 use hmac::{Hmac, Mac as _};
 use ipnet::IpNet;
 use sha2::Sha256;
-use strongroom_credentials::{ServiceKind, SecretId};
+use strongroom_credentials::{SecretId, ServiceKind};
 use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
-use crate::access::{Nonces, People, Session, ApiTokens};
+use crate::access::{ApiTokens, Nonces, People, Session};
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::Failure};
 
 /// Why people can't sign in. The server doesn't start.

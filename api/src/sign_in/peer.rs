@@ -17,7 +17,11 @@ impl Peer {
     ///
     /// Fails if a proxy names one that can't be read. Otherwise all its callers would count as one: a stranger could
     /// exhaust their common rate limit, and tokens for certain networks would work for nobody or for everybody.
-    pub fn from_request(socket: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> Result<Self, Failure> {
+    pub fn from_request(
+        socket: SocketAddr,
+        headers: &HeaderMap,
+        proxies: &[IpNet],
+    ) -> Result<Self, Failure> {
         let mut nearest = socket.ip().to_canonical();
         let values = headers.get_all(FORWARDED_FOR).iter().rev();
         // The caller may have written what isn't text into the line to which a proxy adds an address.

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderValue, header};
-use strongroom_credentials::{ServiceKind, SecretId};
+use strongroom_credentials::{SecretId, ServiceKind};
 use strongroom_domain::PersonId;
 use webauthn_rs::{Webauthn, WebauthnBuilder, prelude::Url};
 
@@ -214,7 +214,7 @@ pub fn csrf_token(session: &SecretId) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{CSRF_HEADER, HeaderMap, ServiceKind, SecretId, Site, csrf_token, header};
+    use super::{CSRF_HEADER, HeaderMap, SecretId, ServiceKind, Site, csrf_token, header};
 
     fn site(origin: Option<&str>) -> Result<Site, String> {
         let site = Site::new(ServiceKind::Custody, origin, "127.0.0.1:3008".parse().unwrap());

@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use strongroom_domain::{PersonId, Refusal, ErrorCode};
+use strongroom_domain::{ErrorCode, PersonId, Refusal};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
 use super::{

@@ -1,7 +1,7 @@
 //! The deposit addresses of one network and their accounts. Change addresses are not among them,
 //! because a payment to one is nobody's deposit.
 
-use crate::{IncomingPayment, ScannedBlock, ChainNode, NodeError, ReadState};
+use crate::{ChainNode, IncomingPayment, NodeError, ReadState, ScannedBlock};
 use std::collections::{BTreeMap, HashMap};
 use strongroom_domain::{
     AccountId, Address, Network, State, WalletId, credited_account,

@@ -1,6 +1,6 @@
 //! Collects the payments to our addresses while a client reads a block.
 
-use crate::{IncomingPayment, ScannedBlock, IsOurs};
+use crate::{IncomingPayment, IsOurs, ScannedBlock};
 use std::collections::BTreeSet;
 use strongroom_chains::Payment;
 use strongroom_domain::{
@@ -25,7 +25,14 @@ impl<'a> PaymentCollector<'a> {
     /// Adds a payment to one of our addresses. `place` and `senders` as in [`IncomingPayment`].
     pub(crate) fn add(&mut self, paid: Payment, place: String, senders: Option<BTreeSet<Address>>) {
         let Payment { asset, to, amount } = paid;
-        self.arrivals.push(IncomingPayment { to, asset, amount, origin: DepositOrigin::Payment, place, senders });
+        self.arrivals.push(IncomingPayment {
+            to,
+            asset,
+            amount,
+            origin: DepositOrigin::Payment,
+            place,
+            senders,
+        });
     }
 
     pub(crate) fn into_block(self, at: BlockRef, previous: Option<BlockHash>) -> ScannedBlock {

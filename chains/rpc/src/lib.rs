@@ -61,8 +61,9 @@ pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
 pub use lightning::LightningNode;
 pub use port::{
-    NodeFuture, IncomingPayment, ScannedBlock, ChainNode, PendingReason, OnChainBalance, OnChainBalances, Inclusion, IsOurs, NftCandidates, Liquidity,
-    BroadcastRejection, RejectionReason, ScanScope, BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, BroadcastRejection, ChainNode, Inclusion, IncomingPayment, IsOurs, Liquidity,
+    NftCandidates, NodeFuture, OnChainBalance, OnChainBalances, PendingReason, RejectionReason,
+    ScanScope, ScannedBlock, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;
@@ -83,10 +84,16 @@ pub type Connect = fn(Network, Endpoint) -> Result<Arc<dyn ChainNode>, ConnectEr
 /// The client of each chain family, by the namespace in the CAIP-2 ids of its networks.
 pub static CLIENTS: &[(&str, Connect)] = &[
     ("bip122", |network, endpoint| {
-        Ok(Arc::new(BitcoinNode::new(endpoint, strongroom_chains::bitcoin::Chain::for_network(network)?)?))
+        Ok(Arc::new(BitcoinNode::new(
+            endpoint,
+            strongroom_chains::bitcoin::Chain::for_network(network)?,
+        )?))
     }),
     ("eip155", |network, endpoint| {
-        Ok(Arc::new(EthereumNode::new(endpoint, strongroom_chains::ethereum::Chain::for_network(network)?)?))
+        Ok(Arc::new(EthereumNode::new(
+            endpoint,
+            strongroom_chains::ethereum::Chain::for_network(network)?,
+        )?))
     }),
     ("solana", |network, endpoint| Ok(Arc::new(SolanaNode::new(endpoint, network)?))),
     ("tron", |network, endpoint| Ok(Arc::new(TronNode::new(endpoint, network)?))),

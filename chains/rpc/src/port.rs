@@ -6,10 +6,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     pin::Pin,
 };
-use strongroom_chains::{Estimate, Payment, TxParams, SignedTx};
+use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Address, Amount, Asset, BlockHash, Bytes, Intent, PaymentRequest, Spends, AssetAmounts, Timestamp,
-    Token, Tokens, Txid,
+    Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Spends,
+    Timestamp, Token, Tokens, Txid,
     deposit::{BlockRef, DepositOrigin},
     wallet::{OutPoint, SingleUse},
 };

@@ -11,7 +11,7 @@ use strongroom_domain::{Address, Amount, Asset, Bytes, Network, Token, Tokens};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{ScannedBlock, Credentials, Endpoint, NftCandidates, NodeError, ScanScope, connect};
+use crate::{Credentials, Endpoint, NftCandidates, NodeError, ScanScope, ScannedBlock, connect};
 
 /// What is answered to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
 pub(crate) type Answers = Vec<(&'static str, Value)>;

@@ -1,6 +1,6 @@
 //! The meaning of a node's refusal of a transaction. Unknown errors stay errors, and the caller tries again.
 
-use crate::{NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome, transport::shorten};
+use crate::{BroadcastOutcome, BroadcastRejection, NodeError, RejectionReason, transport::shorten};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {

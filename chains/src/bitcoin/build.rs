@@ -2,7 +2,7 @@
 //! change and the fee.
 
 use super::{
-    Chain, DecodeError, Destination, SpendCondition, CoinSelection, UnsignedTx,
+    Chain, CoinSelection, DecodeError, Destination, SpendCondition, UnsignedTx,
     multisig::{MAX_LOGGED_BYTES, ReadError},
     outpoint,
 };
@@ -14,7 +14,7 @@ use bitcoin::{
 use strongroom_domain::{
     AddressPath, Amount, Intent, Network, Refusal,
     transfer::BatchPayout,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -8,9 +8,10 @@
 //! each transaction's own fee, so a payment can only be cancelled, not bumped.
 
 use super::{
-    Chain, DecodeError, Destination, SpendCondition, SECP, UnsignedTx, WeightUnits, address::wrong_network,
+    Chain, DecodeError, Destination, SECP, SpendCondition, UnsignedTx, WeightUnits,
+    address::wrong_network,
 };
-use crate::{AddressError, Sender, DevicePublicKey, TransactionError, family::bad};
+use crate::{AddressError, DevicePublicKey, Sender, TransactionError, family::bad};
 use bitcoin::{
     Amount as Sats, Script, ScriptBuf, Transaction, TxOut,
     bech32::{

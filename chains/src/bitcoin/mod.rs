@@ -30,16 +30,16 @@ pub use build::{BuildError, build, build_batch};
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
 pub use lock::SpendCondition;
 pub use network::{Chain, SatPerKvb};
-pub use plan::{CHANGE, BitcoinTxParams};
+pub use plan::{BitcoinTxParams, CHANGE};
 pub use psbt::{DecodeError, UnsignedTx};
 pub use replace::{FeeBump, FeeBumpError, cancel, child, replace};
-pub use selection::{CoinSelection, SelectionRequest, SelectionError, select};
+pub use selection::{CoinSelection, SelectionError, SelectionRequest, select};
 pub use signed::{AssembleError, SignedView, decode_signed};
 
 pub(crate) use crate::frost::SECP;
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payee, Sender, SignedTx,
-    TransactionError, family::bad,
+    AddressError, ChainFamily, DecodedTx, KeyAddressError, KeyError, Payee, Sender, SignedTx,
+    TransactionError, WalletContext, family::bad,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network,
@@ -60,7 +60,8 @@ impl ChainFamily for Bitcoin {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain =
+            Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         Destination::parse(chain, text)?.address(chain)
     }
 
@@ -71,7 +72,8 @@ impl ChainFamily for Bitcoin {
     }
 
     fn forms(&self, network: Network, payee: &Payee) -> Vec<Address> {
-        let (Payee::Output(destination, kind), Ok(chain)) = (payee, Chain::for_network(network)) else {
+        let (Payee::Output(destination, kind), Ok(chain)) = (payee, Chain::for_network(network))
+        else {
             return Vec::new();
         };
         let siblings = if *kind == chain.key_kind { destination.siblings() } else { Vec::new() };
@@ -105,13 +107,18 @@ impl ChainFamily for Bitcoin {
 
     fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
         let network = asset.network();
-        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain =
+            Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         let script = Destination::parse(chain, to.as_str())?.script();
         let least = dust_limit(chain, &script);
         Ok(Amount::new(least.unwrap_or(chain.max_money).into()))
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let owns = |address: &Address| context.path_of(address);
         match parse_unsigned(context.sender(), unsigned)? {
             AnyUnsignedTx::OneKey(unsigned) => unsigned.decode(&owns),
@@ -154,7 +161,11 @@ impl ChainFamily for Bitcoin {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &WalletContext<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(
+        &self,
+        context: &WalletContext<'_>,
+        raw: &Bytes,
+    ) -> Result<Vec<Utxo>, TransactionError> {
         signed::change(context.holding, raw)
     }
 

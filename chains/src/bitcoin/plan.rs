@@ -4,14 +4,14 @@
 //! a child.
 
 use super::{
-    FeeBump, FeeBumpError, Bitcoin, Chain, Destination, KEY_PATH_INPUT, SpendCondition, Ownership, CoinSelection, SelectionRequest,
-    SatPerKvb, SelectionError, UnsignedTx, WeightUnits, build, build_batch, cancel, cash, child,
-    fee,
+    Bitcoin, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT, Ownership,
+    SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx, WeightUnits, build,
+    build_batch, cancel, cash, child, fee,
     multisig::{self, ScriptType},
     replace, select, weight_with,
 };
 use crate::{
-    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, plan::Utxos,
+    Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, plan::Utxos,
     threshold::MAX_ECDSA_HASHES,
 };
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,10 @@ pub struct BitcoinTxParams {
 /// log, and hide little, because transfers join the wallet's UTXOs anyway.
 pub const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 
-fn key_of(chain: &'static Chain, key: &ActiveKey) -> impl Fn(AddressPath) -> Option<SpendCondition> {
+fn key_of(
+    chain: &'static Chain,
+    key: &ActiveKey,
+) -> impl Fn(AddressPath) -> Option<SpendCondition> {
     move |path| SpendCondition::at(chain, key.plan.protocol, key.public_key.as_slice(), path).ok()
 }
 
@@ -115,7 +118,12 @@ impl Planner for Bitcoin {
         }
     }
 
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
+    fn is_outbid(
+        &self,
+        network: Network,
+        unsigned: &Bytes,
+        quote: &crate::TxParams,
+    ) -> Option<bool> {
         let chain = Chain::for_network(network).ok()?;
         // Each of the two forms refuses the other.
         let rate = match UnsignedTx::parse(chain, unsigned.as_slice()) {
@@ -245,7 +253,10 @@ fn next_of_key(
             child(&parse(&signed.authorised)?, owns, CHANGE, key_of(chain, context.key), bid)?
         }
     };
-    Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
+    Ok(PlannedTx {
+        unsigned: unsigned.to_bytes(),
+        fee: unsigned.fee().map_err(PlanError::not_yet)?,
+    })
 }
 
 fn next_of_cosigners(
@@ -263,7 +274,10 @@ fn next_of_cosigners(
         let earlier = parse(stuck.payment()?)?;
         multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), outbid(bid, earlier.rate()))?
     };
-    Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee: unsigned.fee().map_err(PlanError::not_yet)? })
+    Ok(PlannedTx {
+        unsigned: unsigned.to_bytes(),
+        fee: unsigned.fee().map_err(PlanError::not_yet)?,
+    })
 }
 
 impl From<FeeBumpError> for PlanError {

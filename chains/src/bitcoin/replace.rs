@@ -5,8 +5,8 @@
 //! transaction impossible, and a child that pays for its parent (CPFP).
 
 use super::{
-    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, SpendCondition, Ownership, SatPerKvb,
-    UnsignedTx,
+    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Ownership, SatPerKvb,
+    SpendCondition, UnsignedTx,
     build::{self, build_with, lock, total},
     cash, dust_limit,
     fee::{CHANGE_SCRIPT, MAX_STANDARD, WeightUnits, amount, fee, rate, weight, weight_with},
@@ -14,7 +14,7 @@ use super::{
 use bitcoin::{Amount as Sats, ScriptBuf, TxOut};
 use strongroom_domain::{
     AddressPath, Amount, Branch,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 /// The fee limits of a new transaction.

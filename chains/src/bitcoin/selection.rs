@@ -7,7 +7,7 @@ use super::{
 use std::{cmp::Reverse, collections::BTreeMap};
 use strongroom_domain::{
     Amount,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 /// The payment, its limits and the available UTXOs.

@@ -14,7 +14,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     Address, Amount, Branch, Bytes, Txid,
-    wallet::{Utxo, ActiveWallet, OutPoint},
+    wallet::{ActiveWallet, OutPoint, Utxo},
 };
 
 /// The inputs and outputs of a signed transaction.

@@ -3,7 +3,7 @@
 
 use super::{Cardano, address};
 use crate::{
-    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, family::bad,
+    DevicePublicKey, Message, MessageScheme, Sender, SigningPayload, TransactionError, family::bad,
 };
 use minicbor::{Encoder, encode};
 use std::convert::Infallible;

@@ -20,16 +20,16 @@ pub use plan::CardanoTxParams;
 pub use token::asset_named;
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payment, Sender, SignedTx,
-    SigningPayload, DevicePublicKey, TransactionError,
+    AddressError, ChainFamily, DecodedTx, DevicePublicKey, KeyAddressError, KeyError, Payment,
+    Sender, SignedTx, SigningPayload, TransactionError, WalletContext,
     bitcoin::CHANGE,
     family::{bad, check_count},
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, AssetAmounts, TokenId, Txid,
+    Address, AddressPath, Amount, Asset, AssetAmounts, Branch, Bytes, Network, TokenId, Txid,
     key::Protocol,
-    wallet::{Utxo, OutPoint, SingleUse, Tier},
+    wallet::{OutPoint, SingleUse, Tier, Utxo},
 };
 use transaction::{Output, Transaction};
 
@@ -43,7 +43,8 @@ impl ChainFamily for Cardano {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        let chain = Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
+        let chain =
+            Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
         address::spell(chain, &address::parse(network, text)?)
     }
 
@@ -79,7 +80,11 @@ impl ChainFamily for Cardano {
         Ok(Amount::new(least.into()))
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let chain = Chain::for_network(context.holding.network)?;
         let transaction = Transaction::parse(unsigned.as_slice())?;
         let reserved = reserved(context)?;
@@ -90,7 +95,8 @@ impl ChainFamily for Cardano {
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
-        let Paid { payments, coins_with_tokens, total } = Paid::from_transaction(context, chain, &transaction)?;
+        let Paid { payments, coins_with_tokens, total } =
+            Paid::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
         if add_up(spent_amounts)? != total {
@@ -141,7 +147,11 @@ impl ChainFamily for Cardano {
         Some(CHANGE)
     }
 
-    fn change(&self, context: &WalletContext<'_>, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    fn change(
+        &self,
+        context: &WalletContext<'_>,
+        raw: &Bytes,
+    ) -> Result<Vec<Utxo>, TransactionError> {
         let network = context.holding.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
         let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
@@ -166,7 +176,9 @@ fn reserved<'a>(
     let matching =
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
     let coins = matching.flat_map(|(_, coins)| coins.values());
-    Ok(coins.filter_map(|coin| Some((transaction::Input::from_outpoint(&coin.outpoint)?, coin))).collect())
+    Ok(coins
+        .filter_map(|coin| Some((transaction::Input::from_outpoint(&coin.outpoint)?, coin)))
+        .collect())
 }
 
 /// What each key signs. Refuses other keys than those of the spent outputs.
@@ -235,7 +247,9 @@ impl Paid {
 }
 
 /// Adds up amounts by asset.
-fn add_up(amounts: impl IntoIterator<Item = (Asset, Amount)>) -> Result<AssetAmounts, TransactionError> {
+fn add_up(
+    amounts: impl IntoIterator<Item = (Asset, Amount)>,
+) -> Result<AssetAmounts, TransactionError> {
     let mut sums = AssetAmounts::new();
     for (asset, amount) in amounts {
         let sum = sums.entry(asset).or_default();

@@ -2,11 +2,14 @@
 //! policy.
 
 use super::{Chain, address, token::asset_of, transaction::Output};
-use crate::{WalletContext, TransactionError, family::bad};
+use crate::{TransactionError, WalletContext, family::bad};
 use strongroom_domain::{Address, Amount, AssetAmounts};
 
 /// What an output has of each token of the policy. Refuses other tokens.
-pub(super) fn tokens(context: &WalletContext<'_>, output: &Output) -> Result<AssetAmounts, TransactionError> {
+pub(super) fn tokens(
+    context: &WalletContext<'_>,
+    output: &Output,
+) -> Result<AssetAmounts, TransactionError> {
     let sums = output.tokens.iter().map(|(unit, amount)| {
         let asset = asset_of(context.tokens, context.holding.network, unit)?;
         Ok::<_, TransactionError>((asset, Amount::new((*amount).into())))

@@ -10,7 +10,7 @@ use super::{
     transaction::{Bundle, Input, MAX_BYTES, Output, Transaction},
 };
 use crate::{
-    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError,
+    Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TransactionError, WalletContext,
     bitcoin::CHANGE, family::bad, plan::Utxos,
 };
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ use strongroom_domain::{
     Amount, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
     transfer::{BatchPayout, TransferRequest},
-    wallet::{Utxo, Tier},
+    wallet::{Tier, Utxo},
 };
 
 /// What a node says that transactions cost now, and until when they can be valid.
@@ -81,7 +81,8 @@ impl Planner for Cardano {
         // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
         // because others leave more change.
         others.sort_by_key(|coin| {
-            let token = if intent.asset.is_native() { Amount::ZERO } else { coin.amount_in(intent.asset) };
+            let token =
+                if intent.asset.is_native() { Amount::ZERO } else { coin.amount_in(intent.asset) };
             (token, coin.tokens.is_empty(), coin.amount, coin.outpoint.clone())
         });
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
@@ -279,7 +280,10 @@ impl<'a> Builder<'a> {
 
     /// A transaction without a fee and without change.
     fn draft(&self, coins: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
-        let inputs = coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint)).collect::<Option<Vec<_>>>();
+        let inputs = coins
+            .iter()
+            .map(|coin| Input::from_outpoint(&coin.outpoint))
+            .collect::<Option<Vec<_>>>();
         let mut inputs =
             inputs.ok_or_else(|| bad("the id of a UTXO's transaction has 32 bytes"))?;
         inputs.sort_unstable();

@@ -3,12 +3,12 @@
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
-    Cardano, Chain, CardanoTxParams, address,
+    Cardano, CardanoTxParams, Chain, address,
     token::{Unit, unit_of},
     transaction::{Bundle, Input, Output, Transaction},
 };
 use crate::{
-    WalletContext, FAMILIES, ChainFamily, Payer, PlanError, PlannedTx, Planner as _, Sender,
+    ChainFamily, FAMILIES, Payer, PlanError, PlannedTx, Planner as _, Sender, WalletContext,
     bitcoin::{CHANGE, tests::coin},
     check::tests::{ApprovedWithdrawal, NOW, refused},
 };
@@ -17,9 +17,10 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, ErrorCode, Spends, AssetAmounts, Txid,
+    AddressPath, Aggregate as _, Amount, Asset, AssetAmounts, Bytes, ErrorCode, Intent, Network,
+    Spends, Txid,
     key::Protocol,
-    wallet::{Utxo, Created, OutPoint, Tier, UtxoAdded, Wallet},
+    wallet::{Created, OutPoint, Tier, Utxo, UtxoAdded, Wallet},
 };
 
 const FEE: u64 = 200_000;
@@ -36,11 +37,20 @@ fn slot(chain: &Chain) -> u64 {
 
 pub(crate) fn quote(network: Network) -> CardanoTxParams {
     let slot = slot(Chain::for_network(network).unwrap());
-    CardanoTxParams { per_byte: PER_BYTE, per_transaction: PER_TRANSACTION, per_output_byte: 4_310, slot }
+    CardanoTxParams {
+        per_byte: PER_BYTE,
+        per_transaction: PER_TRANSACTION,
+        per_output_byte: 4_310,
+        slot,
+    }
 }
 
 /// A payment, or a cancellation, that spends these UTXOs.
-pub(crate) fn unsigned(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Bytes {
+pub(crate) fn unsigned(
+    context: &WalletContext<'_>,
+    coins: &[Utxo],
+    pays: Option<&Intent>,
+) -> Bytes {
     transaction(context, coins, pays).unsigned().unwrap().into()
 }
 
@@ -70,7 +80,8 @@ fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent
     let change = address::at(network, protocol, key, CHANGE).unwrap();
     tokens.retain(|_, amount| *amount > 0);
     outputs.push(Output { to: bytes(change.as_str()), coins: left - FEE, tokens });
-    let inputs: BTreeSet<_> = coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint).unwrap()).collect();
+    let inputs: BTreeSet<_> =
+        coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint).unwrap()).collect();
     let keys = coins.iter().map(|coin| address::spending_key(protocol, key, coin.path).unwrap().0);
     let keys: BTreeSet<_> = keys.collect();
     Transaction {

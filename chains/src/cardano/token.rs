@@ -57,7 +57,8 @@ pub(super) fn asset_of(
     network: Network,
     unit: &Unit,
 ) -> Result<Asset, TransactionError> {
-    let entry = tokens.on(network).find(|(_, token)| Unit::from_token(token).as_ref() == Some(unit));
+    let entry =
+        tokens.on(network).find(|(_, token)| Unit::from_token(token).as_ref() == Some(unit));
     entry.map(|(asset, _)| asset).ok_or_else(|| bad("the policy admits no such token"))
 }
 

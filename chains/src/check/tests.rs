@@ -8,9 +8,10 @@ use super::{
     check_leaves_change,
 };
 use crate::{
-    WalletContext, Estimate, FAMILIES, Payer, PlanError, TxParams, StuckTransfer,
+    Estimate, FAMILIES, Payer, PlanError, StuckTransfer, TxParams, WalletContext,
     bitcoin::{
-        self, FeeBump, Destination, SpendCondition, SelectionRequest, SatPerKvb, cancel, child, replace, select,
+        self, Destination, FeeBump, SatPerKvb, SelectionRequest, SpendCondition, cancel, child,
+        replace, select,
         tests::{CHANGE, coin, intent, request, sats},
     },
     cardano, ed25519,
@@ -25,16 +26,17 @@ use alloy_rlp::Decodable as _;
 use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use std::{collections::BTreeMap, fmt::Debug, str::FromStr};
 use strongroom_domain::{
-    Address, AddressPath, Aggregate as _, Amount, Asset, Branch, Bytes, FundsModel, Intent,
-    Network, Refusal, ErrorCode, SignatureKind, AssetAmounts, Timestamp, Token, Tokens, TransferId, Txid,
+    Address, AddressPath, Aggregate as _, Amount, Asset, AssetAmounts, Branch, Bytes, ErrorCode,
+    FundsModel, Intent, Network, Refusal, SignatureKind, Timestamp, Token, Tokens, TransferId,
+    Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, InternalTransfer, MoveRequested,
-        ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
+        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, InternalTransfer,
+        MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
-        Balance, Utxo, UtxoSet, DerivedAddress, Funds, ActiveWallet, OutPoint, Reservation, SingleUse,
-        Tier,
+        ActiveWallet, Balance, DerivedAddress, Funds, OutPoint, Reservation, SingleUse, Tier, Utxo,
+        UtxoSet,
     },
 };
 
@@ -187,7 +189,8 @@ impl ApprovedWithdrawal {
         self.approve();
         let to = self.intent.wallet;
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        request.internal = Some(InternalTransfer { from, to, rotation: None, utxos: Vec::new(), allows: None });
+        request.internal =
+            Some(InternalTransfer { from, to, rotation: None, utxos: Vec::new(), allows: None });
         self.record(self.attempt(unsigned));
         self.check()
     }
@@ -527,7 +530,11 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
             ("a second encoding", with_more_before_address),
         ] {
             let result = withdrawal.judge(calling(&honest, data));
-            assert_eq!(result.unwrap_err().rule, ErrorCode::SignerIntentMismatch, "{standard}: {what}");
+            assert_eq!(
+                result.unwrap_err().rule,
+                ErrorCode::SignerIntentMismatch,
+                "{standard}: {what}"
+            );
         }
     }
 }
@@ -878,7 +885,11 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let quote = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
         let attempts = withdrawal.transfer.attempts().unwrap();
-        planner.replace(&withdrawal.of(), &StuckTransfer { attempts, returns, cap: sats(CAP) }, &quote)
+        planner.replace(
+            &withdrawal.of(),
+            &StuckTransfer { attempts, returns, cap: sats(CAP) },
+            &quote,
+        )
     };
     for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
@@ -1079,8 +1090,13 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let holding = ActiveWallet { addresses, ..withdrawal.holding.clone() };
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
-    attempts.request.internal =
-        Some(InternalTransfer { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
+    attempts.request.internal = Some(InternalTransfer {
+        from: AddressPath::OWN,
+        to,
+        rotation: None,
+        utxos: Vec::new(),
+        allows: None,
+    });
     let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();

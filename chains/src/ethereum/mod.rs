@@ -29,8 +29,8 @@ pub(crate) use token::{decode as decode_call, encode as encode_call};
 pub use unsigned::{BuildError, Chain, DecodeError, Gas, MIN_GAS, UnsignedTx, build, cancel};
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payee, Payment, Sender, SignedTx,
-    SigningPayload, TransactionError, family::bad, key_address,
+    AddressError, ChainFamily, DecodedTx, KeyError, Payee, Payment, Sender, SignedTx,
+    SigningPayload, TransactionError, WalletContext, family::bad, key_address,
 };
 use encoding::Eip1559Fields;
 use sha3::{Digest as _, Keccak256};
@@ -85,7 +85,11 @@ impl ChainFamily for Ethereum {
         60
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let unsigned = parse_unsigned(context.sender(), unsigned)?;
         let payment = payment_of(context, &unsigned)?;
         let cost = unsigned.fee().map_err(bad)?;
@@ -95,7 +99,10 @@ impl ChainFamily for Ethereum {
             payments: payment.into_iter().collect(),
             cost,
             takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
-            sign: vec![SigningPayload::from_hash(context.sender().child(), unsigned.signing_hash())],
+            sign: vec![SigningPayload::from_hash(
+                context.sender().child(),
+                unsigned.signing_hash(),
+            )],
             ..DecodedTx::default()
         })
     }
@@ -170,7 +177,10 @@ fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, Tr
 }
 
 /// Refuses to move an item that another address has. Its contract would do that if its owner had allowed it.
-fn check_owner(context: &WalletContext<'_>, owner: Option<&Address>) -> Result<(), TransactionError> {
+fn check_owner(
+    context: &WalletContext<'_>,
+    owner: Option<&Address>,
+) -> Result<(), TransactionError> {
     let Some(owner) = owner else { return Ok(()) };
     let own = key_address(context.key, context.holding.network, context.from).map_err(bad)?;
     if *owner == own {

@@ -6,8 +6,8 @@ use super::{
     build_transfer, call, cancel, parse_address, write_call,
 };
 use crate::{
-    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
-    family::bad, key_address,
+    Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, TransactionError,
+    WalletContext, family::bad, key_address,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -143,9 +143,15 @@ impl Planner for Ethereum {
         call::selector(function).map(drop)
     }
 
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
+    fn is_outbid(
+        &self,
+        network: Network,
+        unsigned: &Bytes,
+        quote: &crate::TxParams,
+    ) -> Option<bool> {
         let quote: EthereumTxParams = quote.read().ok()?;
-        let offered = UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
+        let offered =
+            UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
         Some(offered.max_fee < quote.next_base_fee.checked_add(quote.priority_fee)?)
     }
 

@@ -114,7 +114,8 @@ fn payments_match_those_of_an_independent_program() {
         serde_json::from_str(include_str!("../../tests/vectors/eip1559-payments.json")).unwrap();
     assert_eq!(vectors.len(), 3);
     for vector in vectors {
-        let mut chains = Network::ALL.into_iter().filter_map(|network| Chain::for_network(network).ok());
+        let mut chains =
+            Network::ALL.into_iter().filter_map(|network| Chain::for_network(network).ok());
         let chain = chains.find(|chain| chain.id == vector.chain_id).unwrap();
         let number = |text: &str| text.parse::<u128>().unwrap();
         let to = vector.to.parse().unwrap();

@@ -7,7 +7,7 @@ use super::{
     right_aligned, unsigned,
 };
 use crate::{AddressError, Payment};
-use strongroom_domain::{Address, Amount, Asset, Intent, NftId, Network, Token, TokenId, Tokens};
+use strongroom_domain::{Address, Amount, Asset, Intent, Network, NftId, Token, TokenId, Tokens};
 
 /// Calls `transfer(address,uint256)` of ERC-20. A call begins with the first four bytes of this text's Keccak-256.
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];

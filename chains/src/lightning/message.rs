@@ -3,8 +3,8 @@
 
 use super::{Lightning, node};
 use crate::{
-    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, ed25519::path_of,
-    family::bad,
+    DevicePublicKey, Message, MessageScheme, Sender, SigningPayload, TransactionError,
+    ed25519::path_of, family::bad,
 };
 use bitcoin::{
     hashes::{Hash as _, sha256d},

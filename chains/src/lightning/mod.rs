@@ -19,8 +19,8 @@ pub use order::{GateAction, GateInstruction, SignedGateInstruction};
 pub use plan::LightningTxParams;
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payable, Payment, Sender,
-    SignedTx, SigningPayload, TransactionError,
+    AddressError, ChainFamily, DecodedTx, KeyAddressError, KeyError, Payable, Payment, Sender,
+    SignedTx, SigningPayload, TransactionError, WalletContext,
     bitcoin::Bitcoin,
     ed25519::{self, key_at},
     family::bad,
@@ -101,7 +101,11 @@ impl ChainFamily for Lightning {
         crate::least_payment(asset.network(), asset, to)
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let order = GateInstruction::parse(unsigned.as_slice())?;
         // Under another id, this order and the transfer's others wouldn't exclude each other.
         if context.transfer != Some(order.transfer) {
@@ -135,7 +139,10 @@ impl ChainFamily for Lightning {
                 (to, *amount, receipt(order.transfer))
             }
             (GateAction::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
-            (GateAction::Open { .. } | GateAction::Close { .. } | GateAction::Return { .. }, Some(_)) => {
+            (
+                GateAction::Open { .. } | GateAction::Close { .. } | GateAction::Return { .. },
+                Some(_),
+            ) => {
                 return Err(bad("an invoice was approved, and the order doesn't pay it"));
             }
         };
@@ -174,7 +181,8 @@ impl ChainFamily for Lightning {
 
     /// Checks that the hash of a payment's preimage is the one in its invoice. Only the payee could know it before.
     fn check_proof(&self, unsigned: &Bytes, block: &BlockRef) -> Result<(), TransactionError> {
-        let GateAction::Pay { invoice, .. } = GateInstruction::parse(unsigned.as_slice())?.act else {
+        let GateAction::Pay { invoice, .. } = GateInstruction::parse(unsigned.as_slice())?.act
+        else {
             return Ok(());
         };
         let hash = invoice::payment_hash(&invoice)?;

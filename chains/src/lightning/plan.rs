@@ -4,9 +4,10 @@
 //! node, with which a channel is opened, the output of a channel, which is closed, or a Bitcoin address, which gets some
 //! of the node's own funds.
 
-use super::{GateAction, Lightning, GateInstruction, node};
+use super::{GateAction, GateInstruction, Lightning, node};
 use crate::{
-    WalletContext, Estimate, ConflictSet, Payer, PlanError, PlannedTx, Planner, StuckTransfer, plan::all_attempts,
+    ConflictSet, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext,
+    plan::all_attempts,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -60,7 +61,8 @@ impl Planner for Lightning {
         // The transfer has lapsed when the gate can't begin any of its orders any more.
         let mut expires = None;
         for attempt in all_attempts(attempts) {
-            let order = GateInstruction::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
+            let order =
+                GateInstruction::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
             expires = expires.max(Some(order.start_before));
         }
         let last = ConflictSet { uses: BTreeSet::new(), expires };
@@ -79,7 +81,11 @@ impl Planner for Lightning {
 }
 
 /// Plans an order that does what was approved.
-pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &LightningTxParams) -> Result<PlannedTx, PlanError> {
+pub(super) fn order(
+    intent: &Intent,
+    max_fee: Amount,
+    quote: &LightningTxParams,
+) -> Result<PlannedTx, PlanError> {
     let to = intent.destination.clone();
     let amount = intent.amount_after_fee(max_fee)?;
     let mut start_before = quote.now.plus_seconds(START_WITHIN_S);

@@ -2,12 +2,12 @@
 //! share.
 
 use super::{
-    GateAction, Lightning, GateInstruction, LightningTxParams, SignedGateInstruction, invoice,
+    GateAction, GateInstruction, Lightning, LightningTxParams, SignedGateInstruction, invoice,
     order::{id, message},
     plan,
 };
 use crate::{
-    AddressError, WalletContext, ChainFamily, PlanError, Planner as _, StuckTransfer,
+    AddressError, ChainFamily, PlanError, Planner as _, StuckTransfer, WalletContext,
     check::tests::{ApprovedWithdrawal, NOW, refused},
 };
 use bitcoin::{
@@ -18,7 +18,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::time::Duration;
 use strongroom_domain::{
-    Address, Amount, Bytes, Intent, Network, ErrorCode, deposit::BlockRef, transfer::ReturnPurpose,
+    Address, Amount, Bytes, ErrorCode, Intent, Network, deposit::BlockRef, transfer::ReturnPurpose,
 };
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
@@ -181,13 +181,17 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
     let first = plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &at(0)).unwrap();
     withdrawal.judge(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
-        let stuck =
-            StuckTransfer { attempts: withdrawal.attempts(), returns, cap: withdrawal.intent.fee_cap };
+        let stuck = StuckTransfer {
+            attempts: withdrawal.attempts(),
+            returns,
+            cap: withdrawal.intent.fee_cap,
+        };
         Lightning.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&at(seconds)))
     };
     let second = next(None, 301).unwrap();
     assert_ne!(second.unsigned, first.unsigned);
-    let last = GateInstruction::parse(next(None, VALID_S - 1).unwrap().unsigned.as_slice()).unwrap();
+    let last =
+        GateInstruction::parse(next(None, VALID_S - 1).unwrap().unsigned.as_slice()).unwrap();
     assert_eq!(last.start_before, NOW.plus_seconds(VALID_S), "it doesn't outlive its invoice");
     assert_eq!(next(None, VALID_S), Err(PlanError::Lapsed));
     let cancelled = |seconds| next(Some(ReturnPurpose::Cancellation), seconds);
@@ -207,8 +211,11 @@ fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
     for (to, amount) in [(node, 60_000), (channel.parse().unwrap(), 0)] {
         (withdrawal.intent.destination, withdrawal.intent.amount) =
             (to.clone(), Amount::new(amount));
-        let planned =
-            plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &LightningTxParams { now: NOW });
+        let planned = plan::order(
+            &withdrawal.intent,
+            withdrawal.intent.fee_cap,
+            &LightningTxParams { now: NOW },
+        );
         let unsigned = planned.unwrap().unsigned;
         let decoded = Lightning.decode(&withdrawal.of(), &unsigned).unwrap();
         assert_eq!(

@@ -21,8 +21,8 @@ pub use signed::{blockhash, opened_account_indices, receipt};
 pub use token::{asset_of, mint_of};
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyAddressError, KeyError, Payment, Sender, SignedTx,
-    SigningPayload, DevicePublicKey, TransactionError,
+    AddressError, ChainFamily, DecodedTx, DevicePublicKey, KeyAddressError, KeyError, Payment,
+    Sender, SignedTx, SigningPayload, TransactionError, WalletContext,
     ed25519::{self, key_at},
     family::{bad, check_count},
 };
@@ -76,7 +76,11 @@ impl ChainFamily for Solana {
         Ok(if asset.is_native() { Amount::new(MIN_BALANCE) } else { Amount::ZERO })
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let transfer =
             context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
         let own_key = own_key(context.sender())?;

@@ -4,8 +4,8 @@
 
 use super::{Key, Solana, address};
 use crate::{
-    Message, MessageScheme, Sender, SigningPayload, DevicePublicKey, TransactionError, ed25519::path_of,
-    family::bad,
+    DevicePublicKey, Message, MessageScheme, Sender, SigningPayload, TransactionError,
+    ed25519::path_of, family::bad,
 };
 use bitcoin::base58;
 use strongroom_domain::{Address, Network};

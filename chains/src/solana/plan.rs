@@ -12,7 +12,8 @@ use super::{
     transaction::{Mint, Pays, Transaction, cost},
 };
 use crate::{
-    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, ed25519::key_at, family::bad,
+    Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, ed25519::key_at,
+    family::bad,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{

@@ -11,14 +11,14 @@ use super::{
     transaction::{Mint, Pays, Transaction},
 };
 use crate::{
-    WalletContext, FAMILIES, ChainFamily, Sender,
+    ChainFamily, FAMILIES, Sender, WalletContext,
     check::tests::{ApprovedWithdrawal, refused},
     ed25519::{self, key_at},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
-use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, ErrorCode, TransferId};
+use strongroom_domain::{AddressPath, Amount, Bytes, ErrorCode, Intent, Network, TransferId};
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
@@ -275,7 +275,10 @@ fn a_token_must_match_the_policy() {
     ] {
         let mut changed = honest.clone();
         changed.pays.as_mut().unwrap().token = Some(wrong);
-        refused(withdrawal.judge(changed.encode().unwrap().into()), ErrorCode::SignerIntentMismatch);
+        refused(
+            withdrawal.judge(changed.encode().unwrap().into()),
+            ErrorCode::SignerIntentMismatch,
+        );
     }
 }
 

@@ -36,7 +36,9 @@ impl MessageScheme for Starknet {
         let Ok(parsed) = parse(network, address.as_str()) else { return false };
         let signature = SignatureWithParity::parse(signature);
         let key = signature.and_then(|signed| signer_of(&hash(&chain, &parsed, text), &signed));
-        key.is_some_and(|key| Account::from_public_key(network, &key).is_ok_and(|own| own.address == parsed))
+        key.is_some_and(|key| {
+            Account::from_public_key(network, &key).is_ok_and(|own| own.address == parsed)
+        })
     }
 
     fn message_standard(&self) -> &'static str {

@@ -22,8 +22,8 @@ pub use signed::{AccountDeployment, Submission, felt, submission, trial};
 pub use token::{asset_of, contract};
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payment, Sender, SignedTx, SigningPayload,
-    TransactionError,
+    AddressError, ChainFamily, DecodedTx, KeyError, Payment, Sender, SignedTx, SigningPayload,
+    TransactionError, WalletContext,
     ethereum::with_parity,
     family::{bad, check_count},
 };
@@ -61,7 +61,11 @@ impl ChainFamily for Starknet {
         9004
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let network = context.holding.network;
         let account = account(context.sender())?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;

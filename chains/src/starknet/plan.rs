@@ -7,7 +7,8 @@ use super::{
     transaction::{self, Bound, Bounds, Transaction, cost},
 };
 use crate::{
-    WalletContext, Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer, family::bad,
+    Estimate, Payer, Payment, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
+    family::bad,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{

@@ -3,12 +3,13 @@
 //! vectors come from.
 
 use super::{
-    AccountDeployment, StarknetTxParams, Starknet, account, signed, submission, token,
+    AccountDeployment, Starknet, StarknetTxParams, account, signed, submission, token,
     transaction::{Bound, Pays, Transaction},
     trial,
 };
 use crate::{
-    AddressError, WalletContext, ChainFamily, Payment, PlanError, Planner as _, StuckTransfer, address_of,
+    AddressError, ChainFamily, Payment, PlanError, Planner as _, StuckTransfer, WalletContext,
+    address_of,
     check::tests::{ApprovedWithdrawal, NONCE, refused, sign},
     parse_address, parse_token,
 };
@@ -16,14 +17,18 @@ use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Bytes, Intent, Network, ErrorCode, Tokens, Txid,
+    Address, AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Tokens, Txid,
     transfer::ReturnPurpose, wallet::SingleUse,
 };
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 
 /// A payment, or a cancellation, with this nonce of the ledger.
-pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>, ledger_nonce: u64) -> Bytes {
+pub(crate) fn unsigned(
+    context: &WalletContext<'_>,
+    pays: Option<&Intent>,
+    ledger_nonce: u64,
+) -> Bytes {
     let at = |max_amount, price| Bound { max_amount, price };
     let bounds = [at(0, 50), at(20_000, 40), at(100, 1)];
     let draft = Transaction { nonce: ledger_nonce + 1, bounds, pays: None };
@@ -165,7 +170,10 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
     withdrawal.tokens = Tokens::default();
-    refused(withdrawal.judge(unsigned_without_policy(&usdc, &payee)), ErrorCode::SignerIntentMismatch);
+    refused(
+        withdrawal.judge(unsigned_without_policy(&usdc, &payee)),
+        ErrorCode::SignerIntentMismatch,
+    );
     for (id, is_allowed) in [
         (format!("erc20:{}", usdc.as_str().to_lowercase()), true),
         (format!("erc20:{strk}"), false),
@@ -192,7 +200,8 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     withdrawal.judge(first).unwrap();
     let quote = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, cap| {
-        let stuck = StuckTransfer { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
+        let stuck =
+            StuckTransfer { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
         Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {

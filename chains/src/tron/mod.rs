@@ -18,8 +18,8 @@ pub use token::{TokenMovement, asset_of, contract, moves};
 pub use transaction::expires_ms;
 
 use crate::{
-    AddressError, WalletContext, DecodedTx, ChainFamily, KeyError, Payee, Payment, Sender, SignedTx,
-    SigningPayload, TransactionError, ethereum::account_of, family::bad,
+    AddressError, ChainFamily, DecodedTx, KeyError, Payee, Payment, Sender, SignedTx,
+    SigningPayload, TransactionError, WalletContext, ethereum::account_of, family::bad,
 };
 use strongroom_domain::{
     Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, wallet::SingleUse,
@@ -61,7 +61,11 @@ impl ChainFamily for Tron {
         195
     }
 
-    fn decode(&self, context: &WalletContext<'_>, unsigned: &Bytes) -> Result<DecodedTx, TransactionError> {
+    fn decode(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+    ) -> Result<DecodedTx, TransactionError> {
         let transfer =
             context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
         let parsed = Transaction::parse(unsigned.as_slice())?;

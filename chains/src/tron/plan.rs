@@ -10,7 +10,8 @@ use super::{
     transaction::{COINS_COST, Call, LENGTH_COST, Transaction, mark},
 };
 use crate::{
-    WalletContext, Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, plan::all_attempts,
+    Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
+    plan::all_attempts,
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{

@@ -3,17 +3,19 @@
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
-    TronTxParams, Tron, address, expires_ms, token,
+    Tron, TronTxParams, address, expires_ms, token,
     transaction::{self, Call, Transaction, mark},
 };
 use crate::{
-    WalletContext, ChainFamily, PlanError, Planner as _, Sender,
+    ChainFamily, PlanError, Planner as _, Sender, WalletContext,
     check::tests::{ApprovedWithdrawal, NOW, refused, sign},
     spend_proof,
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
-use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Network, ErrorCode, Timestamp, TransferId};
+use strongroom_domain::{
+    AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Timestamp, TransferId,
+};
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
 const FEE_LIMIT: u64 = 1_000_000;

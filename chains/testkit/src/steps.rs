@@ -2,16 +2,16 @@
 
 use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, Event, Intent,
-    PersonId, ProposalId, Refusal, ErrorCode,
-    charter::{ServiceAccount, PeopleChange, Role},
-    deposit::{DepositSeen, DepositOrigin},
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, ErrorCode,
+    Event, Intent, PersonId, ProposalId, Refusal,
+    charter::{PeopleChange, Role, ServiceAccount},
+    deposit::{DepositOrigin, DepositSeen},
     policy::{Label, Policy},
     proposal::{Booking, Subject},
     signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
     transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
-    wallet::{AddressDerived, Utxo, OutPoint},
+    wallet::{AddressDerived, OutPoint, Utxo},
 };
 use strongroom_domain_testkit::{
     TestLedger,

@@ -10,8 +10,8 @@ use strongroom_domain::{
     call::{Call, Function},
     clearance::ScreeningCheck,
     policy::{
-        AllowlistDates, CENTS, PolicyInput, PolicyContext, Groups, Label, Policy, PolicyDecision, Quorums,
-        Requirement, TimeSpan, parse_amount, places,
+        AllowlistDates, CENTS, Groups, Label, Policy, PolicyContext, PolicyDecision, PolicyInput,
+        Quorums, Requirement, TimeSpan, parse_amount, places,
     },
     price::{Prices, Quote},
     usage::{CountedRequest, Usage},

@@ -18,8 +18,8 @@ use strongroom_domain::{
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
-        PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Upkeep, Visits, format_amount,
-        parse_amount,
+        PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Upkeep, Visits,
+        format_amount, parse_amount,
     },
 };
 

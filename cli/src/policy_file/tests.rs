@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::policy::{
-    Day, RuleEffect, Hours, EffectKind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
+    Day, EffectKind, Hours, Label, PolicyRule, RuleEffect, Scope, Velocity, VelocityLimit,
 };
 
 use super::{Examples, WELL_KNOWN, read, write};

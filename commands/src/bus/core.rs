@@ -4,7 +4,9 @@
 use super::{CommandError, EventSummary, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
-use strongroom_domain::{Actor, Command, Event, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp};
+use strongroom_domain::{
+    Actor, Command, ErrorCode, Event, RecordedEntry, Refusal, State, Stream, Timestamp,
+};
 use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::RawEntry, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;

@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp, proposal_context,
+    Actor, Command, ErrorCode, PersonId, ProposalId, Refusal, State, Timestamp, proposal_context,
     statement::{self, Answer},
 };
 use strongroom_store::{AppendLog, Position, ReadError};

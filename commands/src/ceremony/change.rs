@@ -11,7 +11,7 @@ use crate::worker::{Next, StepError};
 use std::time::Duration;
 use strongroom_domain::{
     Actor, Command, KeyId, SignerId,
-    key::{ShareChange, Quarantined},
+    key::{Quarantined, ShareChange},
     protocol::SessionPurpose,
 };
 use tokio::time::Instant;
@@ -86,7 +86,12 @@ impl Ceremonies {
 
     /// Retries the change under a new epoch. Nothing shows which helper caused the failure, so the
     /// server chooses others if there are enough.
-    async fn retry_change(&self, key: KeyId, change: &ShareChange, reason: String) -> Result<(), Stop> {
+    async fn retry_change(
+        &self,
+        key: KeyId,
+        change: &ShareChange,
+        reason: String,
+    ) -> Result<(), Stop> {
         tracing::warn!(%key, epoch = change.epoch, reason, "retrying a change of shares");
         let joining_signer = change.request.joining.map(|joining| joining.signer);
         let holders = change.holders.values().copied();

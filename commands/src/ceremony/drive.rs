@@ -17,9 +17,9 @@ use crate::{
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Actor, Bytes, Command, KeyId, Refusal, ErrorCode, SignerId,
+    Actor, Bytes, Command, ErrorCode, KeyId, Refusal, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
-    protocol::{SignerRequest, PrivateMessage, SignerResponse, SessionPurpose},
+    protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse},
 };
 
 /// Encrypted messages, by the signer that sent them or gets them.
@@ -76,7 +76,12 @@ impl Ceremonies {
     /// Sends an order to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
-    async fn ask(&self, key: KeyId, signer: SignerId, order: SignerRequest) -> Result<SignerResponse, Stop> {
+    async fn ask(
+        &self,
+        key: KeyId,
+        signer: SignerId,
+        order: SignerRequest,
+    ) -> Result<SignerResponse, Stop> {
         if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
             return Err(Stop::Wait("the key's ceremony is over".to_owned()));
         }
@@ -182,7 +187,9 @@ impl Ceremonies {
                 Command::ConfirmEpoch { key, confirmed }
             }
             // The signer has read in the log that the change is over, and the server will soon see that, too.
-            (SessionPurpose::Change { .. }, SignerResponse::Refused(refusal)) if refusal.rule == ErrorCode::SignerKey => {
+            (SessionPurpose::Change { .. }, SignerResponse::Refused(refusal))
+                if refusal.rule == ErrorCode::SignerKey =>
+            {
                 return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
             }
             (_, other) => return Err(stop_after_reply(signer, other)),

@@ -21,7 +21,7 @@ use crate::{
 use std::time::Duration;
 use strongroom_domain::{
     KeyId, Stream,
-    key::{ShareChange, Key},
+    key::{Key, ShareChange},
 };
 
 /// The job. Its items are the keys that are being generated or whose shares change.
@@ -62,7 +62,11 @@ impl Job for Ceremonies {
         }
     }
 
-    async fn step(&self, key: &KeyId, tries: &mut change::ChangeRetries) -> Result<Next, StepError> {
+    async fn step(
+        &self,
+        key: &KeyId,
+        tries: &mut change::ChangeRetries,
+    ) -> Result<Next, StepError> {
         let Some(state) = self.bus.read(|state| state.keys.get(key).cloned()) else {
             return Ok(Next::Done);
         };

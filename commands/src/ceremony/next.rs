@@ -6,7 +6,7 @@ use crate::{signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     ErrorCode, SignerId,
-    key::{KeyScheme, Key},
+    key::{Key, KeyScheme},
     protocol::{PrivateMessage, SignerResponse},
 };
 

@@ -17,11 +17,11 @@ mod port;
 mod publish;
 mod round;
 
-pub use board::{CheckpointCache, NewestCheckpoints, CheckpointWatch};
+pub use board::{CheckpointCache, CheckpointWatch, NewestCheckpoints};
 pub use health::Health;
 pub use kept::{LogRollbackError, recall, recall_earlier};
 pub use policy::{CosignedCheckpoint, Policy};
-pub use port::{CosignOutcome, CheckpointStore, CheckpointSigner, Submission, Witness};
+pub use port::{CheckpointSigner, CheckpointStore, CosignOutcome, Submission, Witness};
 
 use self::{
     health::{SharedHealth, describe_missing},
@@ -140,7 +140,8 @@ impl Checkpoints {
             let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
             Ok::<_, String>((charter.cosignatures(common_witnesses), charter.witnessing.max_age_s))
         });
-        let (needed, max_age_s) = requirements.map_err(|reason| NotWitnessed { position, reason })?;
+        let (needed, max_age_s) =
+            requirements.map_err(|reason| NotWitnessed { position, reason })?;
         let now_s = shared.bus.now().micros() / 1_000_000;
         // Signers refuse older cosignatures than `max_age_s`. Half of that is left for the order.
         let since = now_s.saturating_sub(max_age_s / 2);

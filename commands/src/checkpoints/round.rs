@@ -162,7 +162,9 @@ impl Draft {
                     }
                     can_retry = false;
                 }
-                CosignOutcome::Unavailable(reason) | CosignOutcome::Refused(reason) => return Err(reason.into()),
+                CosignOutcome::Unavailable(reason) | CosignOutcome::Refused(reason) => {
+                    return Err(reason.into());
+                }
                 CosignOutcome::Fork(reason) => return Err(Silence { reason, is_fork: true }),
             }
         }

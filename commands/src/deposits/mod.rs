@@ -52,7 +52,7 @@ use strongroom_domain::{
     missing_observers,
     observation::ChainFact,
 };
-use strongroom_rpc::{AddressIndex, IncomingPayment, ScannedBlock, ChainNode, NodeError};
+use strongroom_rpc::{AddressIndex, ChainNode, IncomingPayment, NodeError, ScannedBlock};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -146,7 +146,12 @@ fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> boo
 
 /// Whether an open difference may include a new deposit of this block. Until people have decided about it, the domain
 /// refuses that deposit, so the block must be read again.
-fn is_disputed(state: &State, network: Network, block: &ScannedBlock, index: &AddressIndex) -> bool {
+fn is_disputed(
+    state: &State,
+    network: Network,
+    block: &ScannedBlock,
+    index: &AddressIndex,
+) -> bool {
     let may_be_included = |DepositSeen { wallet, asset, place, .. }: DepositSeen| {
         !is_recorded(state, network, &place, block.at.height)
             && state.reconciliation.must_wait_for_decision(wallet, asset, block.at.height)
@@ -467,7 +472,11 @@ impl Reader<'_> {
     }
 
     /// Records what a block pays to us, and watches these deposits for reorganisations.
-    async fn record_block(&self, memory: &mut ChainMemory, block: &ScannedBlock) -> Result<(), StepError> {
+    async fn record_block(
+        &self,
+        memory: &mut ChainMemory,
+        block: &ScannedBlock,
+    ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
         for id in self.record_deposits(block, &memory.index).await? {
             memory.recent.insert(block.at.height, id);
@@ -536,7 +545,11 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn read_block(&self, height: u64, index: &mut AddressIndex) -> Result<ScannedBlock, StepError> {
+    async fn read_block(
+        &self,
+        height: u64,
+        index: &mut AddressIndex,
+    ) -> Result<ScannedBlock, StepError> {
         index.read_block(self.bus(), self.node, height).await?.ok_or_else(chain_changed)
     }
 

@@ -3,7 +3,7 @@
 
 use super::{
     Skipped,
-    trail::{MAX_BLOCKS, BlockHistory},
+    trail::{BlockHistory, MAX_BLOCKS},
 };
 use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
 
@@ -62,7 +62,11 @@ fn a_saved_trail_is_restored_unless_it_is_out_of_order() {
     trail.push(block(4, 2));
     let written = trail.blocks();
     assert_eq!(BlockHistory::resume(0, &written).unwrap().blocks(), written);
-    assert_eq!(BlockHistory::resume(9, &written).unwrap().next(), 9, "never below the birth height");
+    assert_eq!(
+        BlockHistory::resume(9, &written).unwrap().next(),
+        9,
+        "never below the birth height"
+    );
     let mut twisted = written.clone();
     twisted.reverse();
     assert!(BlockHistory::resume(0, &twisted).is_none());

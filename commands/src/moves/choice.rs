@@ -10,7 +10,7 @@ use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, MoveLimits, Tokens,
     key::{ActiveKey, KeyScheme},
     max_move_cost,
-    wallet::{Balance, ChainAccount, Utxo, UtxoSet, Funds, ActiveWallet, OutPoint},
+    wallet::{ActiveWallet, Balance, ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
 };
 
 /// Returns what a move of an asset with this many inputs costs now. `None` on overflow.

@@ -16,7 +16,7 @@ use strongroom_domain::{
     charter::Role,
     is_being_refilled, is_excess_moving, max_move_cost,
     policy::{RuleEffect, WalletCeiling},
-    wallet::{Utxo, Funds, ActiveWallet, OutPoint},
+    wallet::{ActiveWallet, Funds, OutPoint, Utxo},
 };
 
 /// Whether a wallet has too much or too little of anything.

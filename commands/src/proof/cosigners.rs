@@ -11,7 +11,7 @@ use super::{
 use futures::future::join_all;
 use strongroom_chains::{
     Sender,
-    bitcoin::multisig::{PartialSignatures, CosignerSet, UnsignedTx},
+    bitcoin::multisig::{CosignerSet, PartialSignatures, UnsignedTx},
     spend_proof::verify_cosigner,
 };
 use strongroom_domain::{
@@ -111,7 +111,8 @@ impl Proofs {
         let cosigners: Vec<_> =
             places.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
         let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, String> {
-            let partial = PartialSignatures { place, signatures: signature.array().into_iter().collect() };
+            let partial =
+                PartialSignatures { place, signatures: signature.array().into_iter().collect() };
             unsigned.check_partial(&partial).map_err(|error| error.to_string())?;
             Ok(partial)
         };

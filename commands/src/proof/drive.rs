@@ -14,7 +14,7 @@ use strongroom_domain::{
     Bytes, Command, KeyId, SignerId, Stream,
     charter::Role,
     key::{ActiveKey, KeyScheme, Proven},
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
     statement,
 };
 use uuid::Uuid;

@@ -39,7 +39,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     policy::Label,
     proposal::Proposal,
-    reconciliation::{ReconciledRecord, DifferenceFound, DifferenceKind, Gap},
+    reconciliation::{DifferenceFound, DifferenceKind, Gap, ReconciledRecord},
 };
 use strongroom_rpc::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
@@ -218,7 +218,11 @@ impl Job for Reconciliation {
         item.to_string()
     }
 
-    async fn step(&self, item: &Item, memory: &mut ReconciliationScratch) -> Result<Next, StepError> {
+    async fn step(
+        &self,
+        item: &Item,
+        memory: &mut ReconciliationScratch,
+    ) -> Result<Next, StepError> {
         if memory.scan.is_none() {
             memory.late = self.late_blocks(item).await.as_deref().copied();
         }

@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
 use strongroom_domain::{
     Bytes, Head, SignerId,
-    protocol::{SignerRequest, SignerResponse, SignedHead},
+    protocol::{SignedHead, SignerRequest, SignerResponse},
     statement,
 };
 use strongroom_eventlog::{HashChain, export::ExportWriter};

@@ -7,10 +7,10 @@ use std::{
     sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
-    Refusal, ErrorCode, SignerId, Timestamp, TransferId,
+    ErrorCode, Refusal, SignerId, Timestamp, TransferId,
     charter::{NEWEST_EDITION, UnknownEdition},
     check_trusted,
-    protocol::{SignerRequest, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest},
 };
 
 const MAX_VERSION_CHARS: usize = 40;
@@ -97,7 +97,12 @@ impl Signers {
     pub(super) fn remember_order(&self, signer: SignerId, order: &SignerRequest, began: Timestamp) {
         let (transfer, round) = if let SignerRequest::SignAlone { transfer, .. } = order {
             (*transfer, None)
-        } else if let SignerRequest::Step { work: SessionPurpose::Attempt { transfer, .. }, round, .. } = order {
+        } else if let SignerRequest::Step {
+            work: SessionPurpose::Attempt { transfer, .. },
+            round,
+            ..
+        } = order
+        {
             (*transfer, Some(*round))
         } else {
             return;

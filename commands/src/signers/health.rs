@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    KeyId, ErrorCode, SignerId, Stream,
+    ErrorCode, KeyId, SignerId, Stream,
     charter::Role,
     protocol::{SignerRequest, SignerResponse},
 };

@@ -104,7 +104,8 @@ impl Link {
         };
         let body = timeout(ANSWER_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
         let reply = serde_json::from_slice(&body);
-        let reply: SignerResponse = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
+        let reply: SignerResponse =
+            reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
         if let SignerResponse::Status { version, edition, free_bytes, .. } = &reply {
             let figures = SignerStats::new(version, *edition, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);

@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_domain::{
-    KeyId, ErrorCode, SignerId,
+    ErrorCode, KeyId, SignerId,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_transport::TlsKey;

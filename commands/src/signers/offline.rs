@@ -46,7 +46,9 @@ impl Signers {
             Some((visit.map_or(0, |visit| visit.number), reply))
         })?;
         let reason = match reply {
-            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => refusal.to_string(),
+            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => {
+                refusal.to_string()
+            }
             Some(reply) => return Some(Ok(reply)),
             None => "it has not been asked yet".to_owned(),
         };

@@ -13,13 +13,13 @@ use super::{
 };
 use crate::{
     Bus,
-    checkpoints::{CheckpointCache, CosignedCheckpoint, CheckpointWatch},
+    checkpoints::{CheckpointCache, CheckpointWatch, CosignedCheckpoint},
     jobs::gathering_time,
 };
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Command, Digest, Head, ErrorCode,
+    Command, Digest, ErrorCode, Head,
     protocol::{LogEntry, SignerRequest, SignerResponse},
     signer::ProgramReport,
 };
@@ -303,7 +303,9 @@ struct SignerStatus {
 /// Asks for the signer's status. Also remembers its program, and what time its clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.request(&SignerRequest::Status).await {
-        Ok(SignerResponse::Status { signer, genesis, head, now, report, .. }) if signer == peer.signer => {
+        Ok(SignerResponse::Status { signer, genesis, head, now, report, .. })
+            if signer == peer.signer =>
+        {
             bus.clock().hear(signer, now);
             peer.heard_program().program = report.as_ref().map(|report| report.running.program);
             Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
@@ -378,7 +380,9 @@ async fn push(
     let entries = part.iter().map(entry).collect::<Result<_, _>>()?;
     let signed_head = Some(sign_head(bus, head_signer, expected).map_err(SessionEnd::Lost)?);
     match link.request(&SignerRequest::Extend { entries, signed_head }).await {
-        Ok(SignerResponse::Status { signer, head, .. }) if signer == peer.signer && head == expected => {
+        Ok(SignerResponse::Status { signer, head, .. })
+            if signer == peer.signer && head == expected =>
+        {
             Ok(head)
         }
         Ok(SignerResponse::Status { head, .. }) => {
@@ -411,10 +415,12 @@ fn unexpected(reply: &SignerResponse) -> SessionEnd {
         SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
             SessionEnd::Lost(refusal.to_string())
         }
-        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => SessionEnd::Stuck {
-            reason: refusal.to_string(),
-            action: "correct the clock that is wrong (docs/operate/problems.md)",
-        },
+        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => {
+            SessionEnd::Stuck {
+                reason: refusal.to_string(),
+                action: "correct the clock that is wrong (docs/operate/problems.md)",
+            }
+        }
         SignerResponse::Refused(refusal)
             if matches!(refusal.rule, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
         {

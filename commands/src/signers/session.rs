@@ -10,7 +10,7 @@ use strongroom_chains::threshold::{
 use strongroom_domain::{
     Bytes, SignerId,
     key::{ActiveKey, Protocol},
-    protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose},
+    protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
 };
 use uuid::Uuid;
 
@@ -47,7 +47,9 @@ pub(crate) fn describe_failure(signer: SignerId, answer: SessionFailure) -> Stri
     let reason = match answer {
         Err(error) => return error.to_string(),
         Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),
-        Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => reason,
+        Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => {
+            reason
+        }
         Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
     };
     format!("signer {signer}: {reason}")

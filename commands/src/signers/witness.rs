@@ -24,7 +24,9 @@ impl SignerWitness {
         let link = match self.peer.ready(needed).await {
             Ok(link) => link,
             Err(SignerCallError::OtherLog { reason, .. }) => return CosignOutcome::Fork(reason),
-            Err(SignerCallError::Unreachable { reason, .. }) => return CosignOutcome::Unavailable(reason),
+            Err(SignerCallError::Unreachable { reason, .. }) => {
+                return CosignOutcome::Unavailable(reason);
+            }
             Err(error) => return CosignOutcome::Unavailable(error.to_string()),
         };
         let order = SignerRequest::Cosign {
@@ -50,7 +52,9 @@ impl SignerWitness {
             }
             SignerResponse::Refused(refusal) => CosignOutcome::Refused(refusal.to_string()),
             SignerResponse::Unavailable { reason } => CosignOutcome::Unavailable(reason),
-            SignerResponse::Corrupt { reason, .. } => CosignOutcome::Refused(format!("corrupt: {reason}")),
+            SignerResponse::Corrupt { reason, .. } => {
+                CosignOutcome::Refused(format!("corrupt: {reason}"))
+            }
             _ => CosignOutcome::Refused("it sent a reply that doesn't fit the order".to_owned()),
         }
     }

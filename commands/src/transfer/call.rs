@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_chains::Estimate;
 use strongroom_domain::{
-    AddressPath, Intent, ErrorCode, State, AssetAmounts, Timestamp, Txid,
+    AddressPath, AssetAmounts, ErrorCode, Intent, State, Timestamp, Txid,
     audit::check_member,
     charter::Role,
     check_allowance,

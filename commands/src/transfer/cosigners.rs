@@ -6,7 +6,7 @@
 //! Only Bitcoin's family has such wallets. So this file depends on that family, unlike all other background jobs.
 
 use super::{
-    TransferScratch, SHORT_WAIT, Transfers,
+    SHORT_WAIT, TransferScratch, Transfers,
     sign::{Signing, signed_attempt},
     signing_failed::SignerFailure,
     spender::record_found,
@@ -24,14 +24,17 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 use strongroom_chains::{
-    Payer, PlanError, PlannedTx, TxParams, SignedTx,
+    Payer, PlanError, PlannedTx, SignedTx, TxParams,
     bitcoin::{
         Chain,
-        multisig::{CombineError, PartialSignatures, CosignerSet, CosignerSetError, ReadError, Selected, UnsignedTx},
+        multisig::{
+            CombineError, CosignerSet, CosignerSetError, PartialSignatures, ReadError, Selected,
+            UnsignedTx,
+        },
     },
 };
 use strongroom_domain::{
-    Bytes, Command, Network, Refusal, ErrorCode, SignerId, Spends, State, TransferId,
+    Bytes, Command, ErrorCode, Network, Refusal, SignerId, Spends, State, TransferId,
     charter::Role,
     check_frozen,
     key::{ActiveKey, KeyScheme},

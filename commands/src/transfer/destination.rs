@@ -6,12 +6,12 @@ use super::{call::lacks_grant, plan::build_first_attempt};
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
 use std::time::Duration;
 use strongroom_chains::{
-    WalletContext, Estimate, Payer, Payment, PlanError, family, key_address, least_payment,
+    Estimate, Payer, Payment, PlanError, WalletContext, family, key_address, least_payment,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, ErrorCode, State,
-    Timestamp, WalletId, decide, judge,
-    policy::{RuleEffect, PolicyRule},
+    Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, PersonId, Refusal,
+    State, Timestamp, WalletId, decide, judge,
+    policy::{PolicyRule, RuleEffect},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
 };

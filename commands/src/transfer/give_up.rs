@@ -5,7 +5,7 @@ use super::{Transfers, replace::leaves_gap, sign::Signing};
 use crate::worker::{Next, StepError, after};
 use futures::future::join_all;
 use strongroom_domain::{
-    Refusal, ErrorCode, SignerId, TransferId,
+    ErrorCode, Refusal, SignerId, TransferId,
     audit::check_member,
     check_request_frozen, check_trusted,
     protocol::{SignerRequest, SignerResponse},
@@ -137,7 +137,8 @@ impl Transfers {
         signer: SignerId,
         position: u64,
     ) -> Result<Abstention, Missing> {
-        let reply = self.signers.order(signer, &SignerRequest::Abstain { transfer }, position).await;
+        let reply =
+            self.signers.order(signer, &SignerRequest::Abstain { transfer }, position).await;
         if let Ok(SignerResponse::Abstained { signature }) = &reply {
             let abstention = Abstention { signer, signature: signature.clone() };
             let is_valid = self.bus.read(|state| {
@@ -154,8 +155,10 @@ impl Transfers {
             }
         }
         tracing::info!(%transfer, %signer, ?reply, "a signer did not abstain");
-        let has_signed =
-            matches!(&reply, Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. })));
+        let has_signed = matches!(
+            &reply,
+            Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. }))
+        );
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());
         Err(if has_signed || !is_trusted { Missing::ForGood } else { Missing::Silent(signer) })
     }

@@ -56,10 +56,10 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, Network, Refusal, ErrorCode, Stream, TransferId, WalletId,
+    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId,
     charter::Role,
     check_request_frozen,
-    clearance::{ScreeningSubject, Clearance},
+    clearance::{Clearance, ScreeningSubject},
     clearance_status,
     deposit::BlockRef,
     observation::ChainFact,
@@ -135,7 +135,8 @@ impl Job for Transfers {
             Wakeup::Entry(Stream::Clearance(id)) => {
                 self.bus.read(|state| match state.clearances.get(&id).and_then(Clearance::about) {
                     Some(ScreeningSubject::Transfer(transfer)) => vec![*transfer],
-                    Some(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. }) | None => Vec::new(),
+                    Some(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. })
+                    | None => Vec::new(),
                 })
             }
             Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
@@ -289,7 +290,8 @@ impl Transfers {
         let members = request.payouts().iter().map(|payout| payout.transfer);
         let now = self.bus.now();
         let reason = self.bus.read(|state| {
-            let waiting = |id| clearance_status(state, &ScreeningSubject::Transfer(id), now).ok()?.waiting();
+            let waiting =
+                |id| clearance_status(state, &ScreeningSubject::Transfer(id), now).ok()?.waiting();
             members.chain([request.intent.transfer]).find_map(waiting)
         })?;
         Some(self.wait(SHORT_WAIT, reason))

@@ -11,14 +11,16 @@ use super::{
 };
 use crate::lookup::{holding, key_and_holders};
 use crate::worker::{Next, StepError, Wait};
-use strongroom_chains::{WalletContext, Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, planner};
+use strongroom_chains::{
+    Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
+};
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
     charter::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
-use strongroom_rpc::{PendingReason, BroadcastRejection, RejectionReason, TransactionStatus};
+use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
 
 /// Whether the current attempt must be replaced by a cancellation, because a quorum has abandoned the transfer.
 pub(super) fn must_be_cancelled(transfer: &Transfer) -> bool {
@@ -93,7 +95,8 @@ impl Transfers {
             Some(signed) => node.waits_for(&signed.transaction).await?,
             None => None,
         };
-        let default_delay = || PendingReason { reason: "waiting for a block".to_owned(), action: None };
+        let default_delay =
+            || PendingReason { reason: "waiting for a block".to_owned(), action: None };
         let PendingReason { reason, action } = delay.unwrap_or_else(default_delay);
         let wait = self.wait(self.settings.look_every, reason);
         Ok(Next::Wait(match action {
@@ -158,8 +161,8 @@ impl Transfers {
             let lost_fees = TransferContext::from_state(state, id)?.lost_before(next_number)?;
             let remaining_cap = cap.checked_sub(lost_fees).unwrap_or_default();
             let stuck = StuckTransfer { attempts, returns, cap: remaining_cap };
-            let context =
-                WalletContext::from_state(state, attempts.request.intent.wallet)?.paying(&attempts.request);
+            let context = WalletContext::from_state(state, attempts.request.intent.wallet)?
+                .paying(&attempts.request);
             Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), holders))
         });
         let (planned, (key, holders)) = match planned {
@@ -230,7 +233,8 @@ impl Transfers {
     async fn lapse(&self, id: TransferId, network: Network) -> Result<Next, StepError> {
         let node = self.node(network)?;
         let block = node.tip().await?;
-        let attempts = self.bus.read(|state| TransferContext::from_state(state, id)?.decode_all())?;
+        let attempts =
+            self.bus.read(|state| TransferContext::from_state(state, id)?.decode_all())?;
         let transactions =
             attempts.into_iter().filter_map(|(number, decoded)| Some((number, decoded.id?)));
         for (attempt, transaction) in transactions {

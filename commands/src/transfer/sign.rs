@@ -9,14 +9,14 @@ use super::{
 };
 use crate::{
     lookup::key_and_holders,
-    signers::session::{SessionFailure, SessionError, SigningSession},
+    signers::session::{SessionError, SessionFailure, SigningSession},
     worker::{Next, StepError},
 };
 use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
     Bytes, Command, SignerId, Timestamp, TransferId,
     key::{ActiveKey, KeyScheme, Protocol},
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
     transfer::{AttemptSigned, Attempts},
 };
 

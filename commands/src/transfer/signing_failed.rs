@@ -11,7 +11,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Actor, Command, KeyId, Refusal, ErrorCode, SignerId, TransferId,
+    Actor, Command, ErrorCode, KeyId, Refusal, SignerId, TransferId,
     charter::Role,
     key::Quarantined,
     protocol::SignerResponse,

@@ -11,7 +11,7 @@ use strongroom_domain::{
     transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
 };
 use strongroom_rpc::{
-    ChainNode, NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, BroadcastRejection, ChainNode, NodeError, RejectionReason, TransactionStatus,
 };
 
 /// A signed transaction, to be submitted or looked for.

@@ -17,7 +17,9 @@ use strongroom_domain::{
     transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Utxo,
 };
-use strongroom_rpc::{ChainNode, Inclusion, BroadcastRejection, RejectionReason, TransactionStatus};
+use strongroom_rpc::{
+    BroadcastRejection, ChainNode, Inclusion, RejectionReason, TransactionStatus,
+};
 use tokio::time::Instant;
 
 /// A transaction that waits for this many blocks is replaced, even before [`super::Settings::stuck_after`] is over.
@@ -543,7 +545,8 @@ mod tests {
     fn only_a_new_transaction_in_the_mempool_ends_a_rejection() {
         let reason = RejectionReason::FeeTooLow;
         let message = String::new();
-        let last = remember_rejection(None, 2, Amount::new(9), &BroadcastRejection { reason, message });
+        let last =
+            remember_rejection(None, 2, Amount::new(9), &BroadcastRejection { reason, message });
         let mut watching = Watching { last_rejection: last, ..Watching::default() };
         let tip = in_block(1, true).at;
         watching.seen_in_mempool(tip.clone());

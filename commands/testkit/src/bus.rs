@@ -188,7 +188,8 @@ pub trait BusExt {
         account: Option<AccountId>,
     ) -> Address {
         let address = self.bus().read(|state| {
-            let WalletContext { holding, key, .. } = WalletContext::from_state(state, wallet).unwrap();
+            let WalletContext { holding, key, .. } =
+                WalletContext::from_state(state, wallet).unwrap();
             key_address(key, holding.network, path).unwrap()
         });
         let derived = AddressDerived { address: address.clone(), path, account };

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use strongroom_commands::{
     Bus,
     checkpoints::{
-        CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, CheckpointSettings,
+        CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
+        Checkpoints,
     },
     signers::{HeadSigner, Signers},
     worker::Worker,

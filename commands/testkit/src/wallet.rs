@@ -3,7 +3,7 @@
 use strongroom_chains::address_of;
 use strongroom_domain::{
     AccountId, Address, Amount, Intent, Network, TransferId, WalletId,
-    deposit::{BlockRef, DepositSeen, DepositOrigin},
+    deposit::{BlockRef, DepositOrigin, DepositSeen},
 };
 use strongroom_domain_testkit::builders::withdrawal_intent;
 use uuid::Uuid;

@@ -6,4 +6,4 @@ pub mod approval_key;
 mod secret_id;
 
 pub use api_token::{ApiTokenId, TokenParts, TokenText};
-pub use secret_id::{Invitation, ServiceKind, SecretId};
+pub use secret_id::{Invitation, SecretId, ServiceKind};

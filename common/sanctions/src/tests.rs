@@ -160,7 +160,9 @@ fn one_unexpected_word_never_costs_a_whole_list() {
     let unread = Names::from_file(&read("uk", &UK.replace("dd/mm/1966", "15/08/19yy")).unwrap());
     let name = Name::new("Ivan Petroff");
     assert!(!unread.like(&name, Some(1999), false, 92).is_empty());
-    assert!(Names::from_file(&read("uk", UK).unwrap()).like(&name, Some(1999), false, 92).is_empty());
+    assert!(
+        Names::from_file(&read("uk", UK).unwrap()).like(&name, Some(1999), false, 92).is_empty()
+    );
 }
 
 /// All names of each person on OFAC's list.

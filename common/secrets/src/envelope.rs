@@ -54,7 +54,11 @@ impl<'a> Envelope<'a> {
             let (&[code], after) = rest.split_first_chunk::<1>()?;
             let (id, after) = after.split_first_chunk::<8>()?;
             let (wrapped, after) = length_prefixed(after)?;
-            slots.push(Slot { kind: KekKind::from_code(code)?, id: *id, wrapped: wrapped.to_vec() });
+            slots.push(Slot {
+                kind: KekKind::from_code(code)?,
+                id: *id,
+                wrapped: wrapped.to_vec(),
+            });
             rest = after;
         }
         let (head, body) = bytes.split_at_checked(bytes.len().checked_sub(rest.len())?)?;

@@ -69,7 +69,7 @@ pub use secret_file::{
     read_new_passphrase, read_secret, read_secret_text,
 };
 pub use snapshot::SnapshotError;
-pub use terminal::{NoEcho, LogOutput, outlive_terminal, terminal_size};
+pub use terminal::{LogOutput, NoEcho, outlive_terminal, terminal_size};
 
 #[cfg(test)]
 mod tests;

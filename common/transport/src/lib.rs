@@ -39,7 +39,7 @@ mod tls;
 /// a checkpoint.
 pub const MEDIUM_FILE: &str = "log-for-signer.jsonl";
 
-pub use frame::{Frame, HEADER, FrameDecoder, MAX_BODY, TooLong, encode};
+pub use frame::{Frame, FrameDecoder, HEADER, MAX_BODY, TooLong, encode};
 pub use tls::{
     Accept, TLS_NAME, TlsKey, anonymous, connecting, connecting_with_certificate,
     explain_handshake, listening, listening_with_certificate, read_public_key,

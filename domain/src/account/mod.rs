@@ -8,7 +8,7 @@ mod event;
 pub use event::*;
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, Refusal, ErrorCode,
+    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode, Refusal,
     Timestamp, TransferId, WalletId, freeze::check_reason,
 };
 use serde::{Deserialize, Serialize};
@@ -135,7 +135,10 @@ pub struct Charge {
 }
 
 fn overflow() -> Refusal {
-    Refusal::new(ErrorCode::AmountInvalid, "the sum is more than the ledger can hold (2^128 base units)")
+    Refusal::new(
+        ErrorCode::AmountInvalid,
+        "the sum is more than the ledger can hold (2^128 base units)",
+    )
 }
 
 /// What several accounts have together.
@@ -173,7 +176,9 @@ impl Account {
 
     /// Refuses if there is no such account.
     pub fn active(&self) -> Result<&ActiveAccount, Refusal> {
-        self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::AccountState, "there is no such account"))
+        self.0
+            .as_ref()
+            .ok_or_else(|| Refusal::new(ErrorCode::AccountState, "there is no such account"))
     }
 }
 
@@ -450,7 +455,8 @@ impl Aggregate for Account {
         let corrupt = |state| Corrupt { aggregate: Self::KIND, state, event: event.kind() };
         match (&mut self.0, event) {
             (None, &AccountEvent::Opened(Opened { client, asset })) => {
-                self.0 = Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
+                self.0 =
+                    Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
             }
             (None, _) => return Err(corrupt("unknown")),
             (Some(claim), _) => claim.evolve(event).ok_or_else(|| corrupt("open"))?,

@@ -104,7 +104,9 @@ fn a_posted_hold_takes_no_more_than_it_set_aside() {
     let history = [opened(), deposited(100), held(1, 60)];
     given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(ErrorCode::HoldState);
     given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(ErrorCode::HoldState);
-    given::<Account>(history.clone()).when(post(1, u128::MAX, 1)).then_refused(ErrorCode::AmountInvalid);
+    given::<Account>(history.clone())
+        .when(post(1, u128::MAX, 1))
+        .then_refused(ErrorCode::AmountInvalid);
     let entries = journal(&[
         (CLIENT, CUSTODY, 50, Purpose::Payment),
         (CLIENT, CUSTODY, 4, Purpose::NetworkFee),

@@ -7,7 +7,7 @@ mod web_authn;
 #[cfg(test)]
 mod tests;
 
-use crate::{Bytes, Refusal, ErrorCode, statement};
+use crate::{Bytes, ErrorCode, Refusal, statement};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 //! only an *assertion*: data from the authenticator, and data from the browser with the statement's
 //! hash as its challenge. Sign counters aren't compared, because synced passkeys have none.
 
-use crate::{Bytes, Digest, Refusal, ErrorCode};
+use crate::{Bytes, Digest, ErrorCode, Refusal};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::Deserialize;

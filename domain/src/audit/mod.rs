@@ -4,11 +4,11 @@
 
 mod standing;
 
-pub use standing::{SignableAttempt, AuthorisedMember, check_member};
+pub use standing::{AuthorisedMember, SignableAttempt, check_member};
 
 use crate::{
-    Command, Corrupt, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, ErrorCode, State, Stream,
-    Timestamp, TransferId, decide, usage::LateRequests,
+    Command, Corrupt, ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal,
+    State, Stream, Timestamp, TransferId, decide, usage::LateRequests,
 };
 use serde::{Deserialize, Serialize};
 

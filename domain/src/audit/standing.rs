@@ -4,7 +4,7 @@
 //! state. `chains` checks the transaction itself.
 
 use crate::{
-    Amount, Asset, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, Tokens, TransferId,
+    Amount, Asset, ErrorCode, Intent, ProposalId, Refusal, State, Timestamp, Tokens, TransferId,
     WalletId, decision,
     key::ActiveKey,
     policy::Quorums,
@@ -296,7 +296,8 @@ fn receiver<'log>(
     attempts: &Attempts,
 ) -> Result<Option<(&'log ActiveWallet, &'log ActiveKey)>, Refusal> {
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
-    let unknown = || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
+    let unknown =
+        || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
     let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
     let key = state.keys.get(&holding.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {

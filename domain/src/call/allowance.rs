@@ -6,7 +6,8 @@
 
 use super::Call;
 use crate::{
-    Address, Amount, Intent, Refusal, ErrorCode, Spends, State, TextError, Tokens, TransferId, WalletId,
+    Address, Amount, ErrorCode, Intent, Refusal, Spends, State, TextError, Tokens, TransferId,
+    WalletId,
     transfer::{MoveRequested, Transfer},
 };
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,7 @@ mod function;
 pub use allowance::Allowance;
 pub use function::{Argument, Function, ValueSlot, ValueType};
 
-use crate::{Amount, Asset, Intent, Network, Refusal, ErrorCode, Tokens, statement::Phrase};
+use crate::{Amount, Asset, ErrorCode, Intent, Network, Refusal, Tokens, statement::Phrase};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -210,7 +210,8 @@ impl Call {
             return refuse("a call has no invoice, and its fee can't come out of the amount");
         }
         if intent.amount.is_zero() {
-            if takes != CallInputAsset::OptionalCoins || self.function.as_str() == Function::RECEIVE {
+            if takes != CallInputAsset::OptionalCoins || self.function.as_str() == Function::RECEIVE
+            {
                 return refuse(format!("`{name}` needs an amount of more than zero"));
             }
         } else if self.function.has_chosen_address() {

@@ -2,8 +2,10 @@
 //! of the charter first, and refused if that would be invalid, for example because too few people
 //! could approve something. `governance.rs` says who must approve changes.
 
-use super::{CharterInForce, Governance, ServiceAccount, Person, Role, Witnessing};
-use crate::{Bytes, Digest, PersonId, Refusal, ErrorCode, approval_key::ApprovalKey, policy::Label};
+use super::{CharterInForce, Governance, Person, Role, ServiceAccount, Witnessing};
+use crate::{
+    Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -219,8 +221,8 @@ impl CharterInForce {
     }
 
     fn person(&mut self, id: PersonId) -> Result<&mut Person, Refusal> {
-        self.people
-            .get_mut(&id)
-            .ok_or_else(|| Refusal::new(ErrorCode::PeopleChange, format!("nobody is enrolled as {id}")))
+        self.people.get_mut(&id).ok_or_else(|| {
+            Refusal::new(ErrorCode::PeopleChange, format!("nobody is enrolled as {id}"))
+        })
     }
 }

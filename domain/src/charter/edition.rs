@@ -5,7 +5,7 @@
 //! place until release 1.0; after that, release N.0 introduces edition N. See `docs/develop/editions.md`.
 
 use super::{CharterEvent, CharterInForce, PeopleChange};
-use crate::{Event, Refusal, ErrorCode, Stream};
+use crate::{ErrorCode, Event, Refusal, Stream};
 
 /// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
 pub const NEWEST_EDITION: u32 = 1;

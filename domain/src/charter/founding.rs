@@ -4,7 +4,7 @@
 
 use super::{CharterInForce, Enrolment, Founded, Governance, Person, Role, Witnessing, invalid};
 use crate::{
-    Bytes, LogId, PersonId, Refusal, ErrorCode, Timestamp,
+    Bytes, ErrorCode, LogId, PersonId, Refusal, Timestamp,
     approval_key::VoteEvidence,
     policy::{AllowlistDates, Label, Policy},
     statement,

@@ -3,7 +3,7 @@
 //! what it writes to the log.
 
 use super::{CharterInForce, Role, invalid};
-use crate::{Bytes, PersonId, Refusal, ErrorCode, Timestamp, policy::Label, statement};
+use crate::{Bytes, ErrorCode, PersonId, Refusal, Timestamp, policy::Label, statement};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -48,7 +48,11 @@ impl CharterInForce {
     }
 
     /// Checks that a compliance server signed this text.
-    pub(crate) fn check_compliance(&self, signed: &ServiceAccountSignature, text: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_compliance(
+        &self,
+        signed: &ServiceAccountSignature,
+        text: &str,
+    ) -> Result<(), Refusal> {
         let Some(machine) = self.compliance_server(signed.machine) else {
             let reason = format!("{} is no machine with the role compliance", signed.machine);
             return ErrorCode::RoleMissing.refuse(reason);

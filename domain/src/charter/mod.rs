@@ -24,13 +24,14 @@ pub use governance::Governance;
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
 pub use resumption::{Resumption, ResumptionSignature};
-pub use signers::{Enrolment, SignerConnectivity, SignerChange};
+pub use signers::{Enrolment, SignerChange, SignerConnectivity};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, Head, LogId, PersonId, Refusal, ErrorCode, SignerId, Timestamp,
+    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, PersonId, Refusal, SignerId,
+    Timestamp,
     policy::{AllowlistDates, Destination, Label, Policy},
 };
 use serde::{Deserialize, Serialize};

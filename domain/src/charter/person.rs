@@ -4,7 +4,7 @@
 
 use super::invalid;
 use crate::{
-    Bytes, Digest, PersonId, Refusal, ErrorCode, approval_key::ApprovalKey, policy::Label,
+    Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
     text::named_enum,
 };
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,9 @@
 //! confused.
 
 use super::{CharterInForce, LogResumed, Role};
-use crate::{Bytes, Head, LogId, PersonId, Refusal, ErrorCode, approval_key::VoteEvidence, statement};
+use crate::{
+    Bytes, ErrorCode, Head, LogId, PersonId, Refusal, approval_key::VoteEvidence, statement,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::{CharterInForce, PeopleChange, Person, Role, governance, invalid};
 use crate::{
-    Bytes, PersonId, Refusal, ErrorCode,
+    Bytes, ErrorCode, PersonId, Refusal,
     approval_key::ApprovalKey,
     policy::{Groups, PolicyRule, Quorums, Requirement},
     proposal::Subject,

@@ -2,7 +2,7 @@
 //! checks that a retired signer holds no key.
 
 use super::{CharterInForce, invalid};
-use crate::{Bytes, Refusal, ErrorCode, SignerId, policy::Label, signer::SignerBuild};
+use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -150,7 +150,8 @@ impl CharterInForce {
             }
             SignerChange::Retire { signer } => {
                 if self.signers.remove(signer).is_none() {
-                    return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {signer}"));
+                    return ErrorCode::SignerState
+                        .refuse(format!("no signer is enrolled as {signer}"));
                 }
             }
         }

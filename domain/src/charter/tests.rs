@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Digest, Position, ProposalId, Tokens,
     approval_key::ApprovalKey,
-    policy::{Approvals, RuleEffect, Label, PolicyRule, Requirement, Scope},
+    policy::{Approvals, Label, PolicyRule, Requirement, RuleEffect, Scope},
     tests::scenario::given,
 };
 use uuid::Uuid;
@@ -124,7 +124,9 @@ fn a_policy_names_only_groups_that_exist() {
     let demand = RuleEffect::Approvals(Approvals { require });
     let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
     let next = Policy { rules: vec![rule], ..policy(2) };
-    given::<Charter>([founded().into()]).when(change(next)).then_refused(ErrorCode::QuorumUnmeetable);
+    given::<Charter>([founded().into()])
+        .when(change(next))
+        .then_refused(ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
@@ -189,5 +191,7 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let mut pointless = certificate(1, head);
     pointless.resumption.abandoned = head;
     refused(pointless, head);
-    given::<Charter>([]).when(resume(certificate(1, head), head)).then_refused(ErrorCode::CharterState);
+    given::<Charter>([])
+        .when(resume(certificate(1, head), head))
+        .then_refused(ErrorCode::CharterState);
 }

@@ -3,8 +3,8 @@
 //! says why, because it can't forget: of the evidence it has only a hash.
 
 use crate::{
-    Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, Network, PersonId,
-    ProposalId, Refusal, ErrorCode, TextError, Timestamp, TransferId,
+    Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network,
+    PersonId, ProposalId, Refusal, TextError, Timestamp, TransferId,
     charter::ServiceAccountSignature,
     event::events,
     id::derived,
@@ -243,7 +243,9 @@ impl ScreeningVerdict {
 impl From<&Answered> for NewestAnswer {
     fn from(answered: &Answered) -> Self {
         let (period, machine) = match &answered.author {
-            ScreeningAuthor::Server { until, signed } => (Some((signed.at, *until)), Some(signed.machine)),
+            ScreeningAuthor::Server { until, signed } => {
+                (Some((signed.at, *until)), Some(signed.machine))
+            }
             ScreeningAuthor::Officers { .. } => (None, None),
         };
         Self { answer: answered.answer, record: answered.record, period, machine }

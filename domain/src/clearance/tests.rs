@@ -41,7 +41,10 @@ fn only_a_newer_answer_replaces_the_last_one() {
     }
     let refused = by_server(ScreeningVerdict::Refuse, 6);
     let clearance = with().when(refused.clone()).then([refused.into()]);
-    assert_eq!(clearance.newest(&ScreeningCheck::TravelRule).unwrap().answer, ScreeningVerdict::Refuse);
+    assert_eq!(
+        clearance.newest(&ScreeningCheck::TravelRule).unwrap().answer,
+        ScreeningVerdict::Refuse
+    );
     with().cannot_be_followed_by(by_server(ScreeningVerdict::Refuse, 4));
 }
 
@@ -62,7 +65,10 @@ fn an_answer_counts_only_while_it_is_recent_enough() {
     assert!(!newest.clears(50, at(56)));
     assert!(newest.clears(1_000, at(104)));
     assert!(!newest.clears(1_000, at(105)));
-    assert!(!NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::People), 5)).clears(50, at(6)));
+    assert!(
+        !NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::People), 5))
+            .clears(50, at(6))
+    );
     assert!(NewestAnswer::from(&by_officers(ScreeningVerdict::Clear)).clears(50, at(1_000_000)));
 }
 

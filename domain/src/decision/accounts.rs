@@ -2,7 +2,7 @@
 
 use super::DecisionResult;
 use crate::{
-    AccountId, Asset, ClientId, Intent, PersonId, Refusal, ErrorCode, State,
+    AccountId, Asset, ClientId, ErrorCode, Intent, PersonId, Refusal, State,
     account::{self, NameRequested},
     charter::Role,
 };
@@ -59,7 +59,11 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
 }
 
 /// Records that a supervisor asked for a client's name. The log has neither names nor the answer.
-pub(super) fn request_name(state: &State, id: AccountId, requested: NameRequested) -> DecisionResult {
+pub(super) fn request_name(
+    state: &State,
+    id: AccountId,
+    requested: NameRequested,
+) -> DecisionResult {
     state.charter.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
     state.ask_account(id, account::Command::RequestName(requested))
 }

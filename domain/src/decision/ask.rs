@@ -36,7 +36,11 @@ impl FromIterator<Self> for Events {
 
 /// Returns the events by which the aggregate of this stream answers a command. It knows nothing of the other events of
 /// the same decision.
-pub(crate) fn ask<A: Aggregate>(stream: Stream, aggregate: &A, command: A::Command) -> DecisionResult {
+pub(crate) fn ask<A: Aggregate>(
+    stream: Stream,
+    aggregate: &A,
+    command: A::Command,
+) -> DecisionResult {
     let events = aggregate.decide(command)?;
     Ok(Events(events.into_iter().map(|event| (stream, event.into())).collect()))
 }
@@ -64,7 +68,11 @@ impl State {
         ask(Stream::Key(id), self.key(id), command)
     }
 
-    pub(crate) fn ask_proposal(&self, id: ProposalId, command: proposal::Command) -> DecisionResult {
+    pub(crate) fn ask_proposal(
+        &self,
+        id: ProposalId,
+        command: proposal::Command,
+    ) -> DecisionResult {
         ask(Stream::Proposal(id), self.proposal(id), command)
     }
 
@@ -72,7 +80,11 @@ impl State {
         ask(Stream::Deposit(id), self.deposit(id), command)
     }
 
-    pub(crate) fn ask_transfer(&self, id: TransferId, command: transfer::Command) -> DecisionResult {
+    pub(crate) fn ask_transfer(
+        &self,
+        id: TransferId,
+        command: transfer::Command,
+    ) -> DecisionResult {
         ask(Stream::Transfer(id), self.transfer(id), command)
     }
 }

@@ -6,8 +6,8 @@
 
 use super::{DecisionResult, Events, ask, freeze, holds, payment, signers};
 use crate::{
-    AccountId, AddressPath, Amount, Branch, Bytes, Event, Intent, Refusal, ErrorCode, State, Stream,
-    Timestamp, TransferId, cancellation,
+    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Refusal, State,
+    Stream, Timestamp, TransferId, cancellation,
     charter::SignerConnectivity,
     key::KeyScheme,
     order,
@@ -37,8 +37,9 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let intent = &request.intent;
     let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
-    let is_offline =
-        |id| charter.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline);
+    let is_offline = |id| {
+        charter.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
+    };
     let reason = if !holding.network.funds().has_utxos() {
         "its network has no UTXOs"
     } else if holding.tier == Tier::Cold
@@ -220,7 +221,11 @@ fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionRes
 
 /// Returns each member's own form of an event of its batch.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no fee")]
-fn copy_to_members(state: &State, members: &[&TransferRequest], event: &TransferEvent) -> DecisionResult {
+fn copy_to_members(
+    state: &State,
+    members: &[&TransferRequest],
+    event: &TransferEvent,
+) -> DecisionResult {
     use TransferEvent as E;
     let fee = match event {
         E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {

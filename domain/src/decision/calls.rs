@@ -5,7 +5,7 @@
 
 use super::moves::{MoveLimits, upkeep};
 use crate::{
-    AddressPath, Amount, Intent, Refusal, ErrorCode, Spends, State, Timestamp, TransferId,
+    AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
     transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
@@ -19,7 +19,10 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     check_caller(state, intent)?;
     if intent.allowance_token(&charter.policy.tokens).is_some() {
         upkeep(state, intent.network).map_err(|Refusal { reason, .. }| {
-            Refusal::new(ErrorCode::CallInvalid, format!("{reason}, which must pay for the allowance"))
+            Refusal::new(
+                ErrorCode::CallInvalid,
+                format!("{reason}, which must pay for the allowance"),
+            )
         })?;
     }
     Ok(())
@@ -158,7 +161,8 @@ pub(super) fn check_nonce(
         && allowance.grant != id
         && matches!(spends, Spends::AccountNonce(nonce) if Some(*nonce) <= allowance.grant_nonce)
     {
-        return ErrorCode::WalletReserved.refuse("its account nonce must be above that of the grant");
+        return ErrorCode::WalletReserved
+            .refuse("its account nonce must be above that of the grant");
     }
     Ok(())
 }

@@ -5,7 +5,7 @@
 
 use super::{DecisionResult, moves, proposal::NewProposal, request};
 use crate::{
-    Asset, Intent, Refusal, ErrorCode, State, Timestamp, WalletId,
+    Asset, ErrorCode, Intent, Refusal, State, Timestamp, WalletId,
     policy::{Upkeep, WalletCeiling},
     transfer::MoveRequested,
     wallet::DerivedAddress,

@@ -8,9 +8,9 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    Event, KeyId, PersonId, Refusal, ErrorCode, State, Timestamp,
+    ErrorCode, Event, KeyId, PersonId, Refusal, State, Timestamp,
     key::{
-        self, CeremonyPlan, Confirmed, KeyScheme, Halted, Key, KeyEvent, KeyRequest, RoundPublished,
+        self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
     proposal::{KeyCeremony, Subject},
     statement,

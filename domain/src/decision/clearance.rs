@@ -10,9 +10,12 @@ use super::{
     request,
 };
 use crate::{
-    AccountId, Address, DepositId, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
-    TransferId,
-    clearance::{self, ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, NewestAnswer, Party, ScreeningVerdict},
+    AccountId, Address, DepositId, ErrorCode, PersonId, ProposalId, Refusal, State, Stream,
+    Timestamp, TransferId,
+    clearance::{
+        self, Answered, NewestAnswer, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
     policy::{ArrivedDeposit, Label, Quorums},
@@ -55,7 +58,9 @@ impl ClearanceStatus {
         match self {
             Self::Clear => Ok(()),
             Self::Refused(refusal) => Err(refusal),
-            Self::Waits(_) => ErrorCode::ClearanceMissing.refuse(self.waiting().unwrap_or_default()),
+            Self::Waits(_) => {
+                ErrorCode::ClearanceMissing.refuse(self.waiting().unwrap_or_default())
+            }
         }
     }
 }
@@ -116,7 +121,11 @@ pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decisi
 }
 
 /// Records what the compliance server did with personal data.
-pub(super) fn record_subject(state: &State, command: subjects::Command, now: Timestamp) -> DecisionResult {
+pub(super) fn record_subject(
+    state: &State,
+    command: subjects::Command,
+    now: Timestamp,
+) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
@@ -133,7 +142,9 @@ fn record(state: &State, answered: Answered) -> DecisionResult {
 /// Refuses answers about something that is over.
 fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     let is_open = match about {
-        ScreeningSubject::Transfer(id) => state.request(*id).is_ok_and(|request| request.internal.is_none()),
+        ScreeningSubject::Transfer(id) => {
+            state.request(*id).is_ok_and(|request| request.internal.is_none())
+        }
         ScreeningSubject::Deposit(id) => state.deposit(*id).is_waiting(),
         ScreeningSubject::Address { .. } => true,
     };
@@ -205,8 +216,10 @@ fn transfer_status(
     let checks = request::judge_again(state, intent, request)?.checks;
     let network = intent.network();
     let address = intent.destination.clone();
-    let asked_about =
-        [ScreeningSubject::Transfer(intent.transfer), ScreeningSubject::Address { network, address, client }];
+    let asked_about = [
+        ScreeningSubject::Transfer(intent.transfer),
+        ScreeningSubject::Address { network, address, client },
+    ];
     let status = status_of(state, &asked_about, &checks, now);
     Ok(if are_lists_current(state, now)? {
         status
@@ -280,7 +293,10 @@ fn deposit_status(
 }
 
 /// The checks that the policy demands of a deposit.
-fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
+fn deposit_checks(
+    state: &State,
+    seen: &DepositSeen,
+) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
     Ok(state.policy()?.checks_of(&arrived_deposit(state, seen)?))
 }
 
@@ -300,7 +316,10 @@ pub(super) fn arrived_deposit<'a>(
 }
 
 /// The checks that the policy demands of a transfer or a deposit, with the highest age of their answers in seconds.
-pub fn checks_of(state: &State, about: &ScreeningSubject) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
+pub fn checks_of(
+    state: &State,
+    about: &ScreeningSubject,
+) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
     match about {
         ScreeningSubject::Transfer(id) => {
             let request = state.request(*id)?;
@@ -429,12 +448,22 @@ pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Decisio
 }
 
 /// Checks that compliance officers can be asked to clear this.
-pub(crate) fn check_proposed(state: &State, about: &ScreeningSubject, check: &ScreeningCheck) -> Result<(), Refusal> {
+pub(crate) fn check_proposed(
+    state: &State,
+    about: &ScreeningSubject,
+    check: &ScreeningCheck,
+) -> Result<(), Refusal> {
     check_open(state, about)?;
     let reason = match (about, check) {
-        (ScreeningSubject::Address { .. }, _) => "officers clear one transfer or deposit, not an address",
-        (_, ScreeningCheck::Observers(_)) => "to stand in for observers, propose `confirm-on-chain`",
-        (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => "nobody can clear a listed destination",
+        (ScreeningSubject::Address { .. }, _) => {
+            "officers clear one transfer or deposit, not an address"
+        }
+        (_, ScreeningCheck::Observers(_)) => {
+            "to stand in for observers, propose `confirm-on-chain`"
+        }
+        (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
+            "nobody can clear a listed destination"
+        }
         // Otherwise the answer would also count for senders that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !is_suspicious(state, deposits::seen(state, *id)?)? =>
@@ -487,7 +516,11 @@ pub(crate) fn check_same_quorums(
 }
 
 /// Records that compliance officers have cleared something.
-pub(crate) fn approve(state: &State, proposal: ProposalId, cleared: &ProposedClearance) -> DecisionResult {
+pub(crate) fn approve(
+    state: &State,
+    proposal: ProposalId,
+    cleared: &ProposedClearance,
+) -> DecisionResult {
     let ProposedClearance { about, check, record } = cleared.clone();
     check_open(state, &about)?;
     let answer = ScreeningVerdict::Clear;

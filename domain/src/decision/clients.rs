@@ -4,9 +4,9 @@
 
 use super::{DecisionResult, ask, facts::check_time};
 use crate::{
-    ClientId, Refusal, ErrorCode, State, Stream, Timestamp,
+    ClientId, ErrorCode, Refusal, State, Stream, Timestamp,
     charter::Role,
-    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
+    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     policy::{ClientRules, Label, Policy},
     statement,
 };
@@ -42,7 +42,9 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
     check_class(state, &status_set.status)?;
     let charter = state.charter.in_force()?;
     match &status_set.author {
-        ClientStatusAuthor::Officers { .. } => return refuse("several officers decide through a proposal"),
+        ClientStatusAuthor::Officers { .. } => {
+            return refuse("several officers decide through a proposal");
+        }
         ClientStatusAuthor::Officer(officer) => {
             charter.may(*officer, &[Role::Compliance])?;
             if !is_stricter(state, &status_set) {
@@ -116,7 +118,8 @@ pub(crate) fn check_request(
     }
     match state.clients.status(client) {
         Some(ClientStatus::Active { review_by, .. }) if now >= *review_by => {
-            ErrorCode::ReviewOverdue.refuse(format!("client {client} had to be reviewed by {review_by}"))
+            ErrorCode::ReviewOverdue
+                .refuse(format!("client {client} had to be reviewed by {review_by}"))
         }
         Some(_) | None => Ok(()),
     }

@@ -9,15 +9,16 @@ use super::{
     wallets::{balance_of, path_of},
 };
 use crate::{
-    DepositId, Network, Refusal, ErrorCode, State, Stream, account,
-    deposit::{self, Deposit, DepositSeen, DepositOrigin},
-    wallet::{self, Utxo, FundsReceived, FundsReversed, ActiveWallet, OutPoint},
+    DepositId, ErrorCode, Network, Refusal, State, Stream, account,
+    deposit::{self, Deposit, DepositOrigin, DepositSeen},
+    wallet::{self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo},
 };
 
 /// Records a deposit that the server saw on its chain.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.origin == DepositOrigin::Difference {
-        return ErrorCode::DepositState.refuse("only a quorum can credit a difference as a deposit");
+        return ErrorCode::DepositState
+            .refuse("only a quorum can credit a difference as a deposit");
     }
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
     // admitted since. A quorum may have credited those as a difference. A hostile server could also

@@ -3,7 +3,7 @@
 
 use super::{DecisionResult, ask};
 use crate::{
-    Refusal, ErrorCode, State, Stream, Timestamp,
+    ErrorCode, Refusal, State, Stream, Timestamp,
     price::{Quote, Quoted},
     statement,
 };

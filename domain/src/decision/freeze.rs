@@ -2,7 +2,7 @@
 
 use super::{DecisionResult, ask};
 use crate::{
-    ClientId, Intent, Refusal, ErrorCode, State, Stream,
+    ClientId, ErrorCode, Intent, Refusal, State, Stream,
     charter::Role,
     freeze::{self, FreezeScope},
     transfer::{ReturnPurpose, TransferRequest},
@@ -43,7 +43,8 @@ pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
 
 /// Like [`check`], but ignores a freeze of the destination.
 fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let check_payer = |id| state.freezes.check_payer(intent.wallet, state.active_account(id)?.client);
+    let check_payer =
+        |id| state.freezes.check_payer(intent.wallet, state.active_account(id)?.client);
     intent.payers().into_iter().try_for_each(check_payer)
 }
 

@@ -3,7 +3,7 @@
 
 use super::DecisionResult;
 use crate::{
-    AccountId, Amount, Intent, State, AssetAmounts,
+    AccountId, Amount, AssetAmounts, Intent, State,
     account::{self, Charge},
     transfer::{ConfirmedPayment, TransferRequest},
 };
@@ -60,10 +60,19 @@ fn split(
 }
 
 /// Posts what a final transaction took.
-pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: Amount) -> DecisionResult {
+pub(super) fn post(
+    state: &State,
+    request: &TransferRequest,
+    paid: Amount,
+    fee: Amount,
+) -> DecisionResult {
     let post = |id| {
-        let hold =
-            state.active_account(id)?.holds.get(&request.intent.transfer).copied().unwrap_or_default();
+        let hold = state
+            .active_account(id)?
+            .holds
+            .get(&request.intent.transfer)
+            .copied()
+            .unwrap_or_default();
         state.ask_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
     };
     holders(state, &request.intent).into_iter().map(post).collect()

@@ -3,7 +3,7 @@
 
 use super::{DecisionResult, check_trusted, signers};
 use crate::{
-    KeyId, Refusal, ErrorCode, SignerId, State, Timestamp,
+    ErrorCode, KeyId, Refusal, SignerId, State, Timestamp,
     key::{self, BackedUp, RecoveryDrilled},
     statement,
 };
@@ -40,7 +40,12 @@ fn check_report(
     check_trusted(state, [&signer])
 }
 
-pub(super) fn back_up(state: &State, id: KeyId, backed_up: BackedUp, now: Timestamp) -> DecisionResult {
+pub(super) fn back_up(
+    state: &State,
+    id: KeyId,
+    backed_up: BackedUp,
+    now: Timestamp,
+) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let signer = backed_up.signer;
     let text = statement::backup(charter.log, id, &backed_up);
@@ -53,7 +58,12 @@ pub(super) fn back_up(state: &State, id: KeyId, backed_up: BackedUp, now: Timest
     state.ask_key(id, key::Command::BackUp(backed_up))
 }
 
-pub(super) fn drill(state: &State, id: KeyId, drilled: RecoveryDrilled, now: Timestamp) -> DecisionResult {
+pub(super) fn drill(
+    state: &State,
+    id: KeyId,
+    drilled: RecoveryDrilled,
+    now: Timestamp,
+) -> DecisionResult {
     let charter = state.charter.in_force()?;
     let signer = drilled.signer;
     let text = statement::drill(charter.log, id, &drilled);

@@ -8,7 +8,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    Event, KeyId, Refusal, ErrorCode, SignerId, State, Timestamp,
+    ErrorCode, Event, KeyId, Refusal, SignerId, State, Timestamp,
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
@@ -120,7 +120,12 @@ pub(super) fn request(
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
 
-pub(super) fn retry(state: &State, id: KeyId, helpers: Vec<SignerId>, reason: String) -> DecisionResult {
+pub(super) fn retry(
+    state: &State,
+    id: KeyId,
+    helpers: Vec<SignerId>,
+    reason: String,
+) -> DecisionResult {
     let active = state.key(id).existing()?;
     if let Some(change) = &active.change {
         check_change(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;

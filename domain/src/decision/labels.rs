@@ -3,7 +3,7 @@
 
 use super::{DecisionResult, ask};
 use crate::{
-    PersonId, Refusal, ErrorCode, State, Stream,
+    ErrorCode, PersonId, Refusal, State, Stream,
     charter::Role,
     labels::{LabelChanged, LabelTarget},
     policy::Label,
@@ -66,7 +66,9 @@ pub fn check(state: &State, labelled: LabelTarget, label: &Label) -> Result<(), 
 
 fn is_in_use(state: &State, labelled: LabelTarget) -> bool {
     match labelled {
-        LabelTarget::Wallet(id) => state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none()),
+        LabelTarget::Wallet(id) => {
+            state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none())
+        }
         LabelTarget::Signer(id) => {
             state.charter.in_force().is_ok_and(|charter| charter.signers.contains_key(&id))
         }

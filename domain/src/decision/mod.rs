@@ -64,7 +64,7 @@ pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_l
 pub use wallets::next_path;
 
 use crate::{
-    Command, Event, PersonId, Refusal, ErrorCode, State, Stream, Timestamp, charter,
+    Command, ErrorCode, Event, PersonId, Refusal, State, Stream, Timestamp, charter,
     key::{self, KeyRequest},
     order, signer,
     statement::{Answer, SignedAnswer},

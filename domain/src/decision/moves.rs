@@ -4,16 +4,16 @@
 
 use super::{DecisionResult, Events, calls, ceiling, freeze, holds, own_node, wallets};
 use crate::{
-    AccountId, AddressPath, Amount, Asset, Branch, FeeBudget, DepositId, Intent, Network, ProposalId,
-    Refusal, ErrorCode, State, AssetAmounts, Timestamp, WalletId,
+    AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
+    Intent, Network, ProposalId, Refusal, State, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_move_cost,
     policy::Upkeep,
     transfer::{self, ConfirmedPayment, InternalTransfer, MoveRequested, TransferRequest},
     wallet::{
-        self, AssetBalance, Utxo, DerivedAddress, Funds, FundsReceived, FundsReversed, ActiveWallet,
-        OutPoint, Rotation, SpentFunds, Swept, tokens_in,
+        self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
+        OutPoint, Rotation, SpentFunds, Swept, Utxo, tokens_in,
     },
 };
 use std::collections::BTreeSet;
@@ -150,7 +150,10 @@ fn check_destination(
 /// Refuses to move anything to a wallet whose key is quarantined, because a thief may have it.
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
-        Refusal::new(ErrorCode::InternalMove, format!("the receiving wallet can't be used: {reason}"))
+        Refusal::new(
+            ErrorCode::InternalMove,
+            format!("the receiving wallet can't be used: {reason}"),
+        )
     };
     state.key(to.key).active().map(drop).map_err(unusable)
 }
@@ -242,7 +245,8 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
 
 /// Checks that the move spends funds that are free.
 fn check_spent(holding: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } = requested;
+    let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
+        requested;
     match &holding.funds {
         Funds::Coins(coins) => {
             let distinct: BTreeSet<_> = outpoints.iter().collect();
@@ -352,7 +356,11 @@ pub(super) fn arrive(
 }
 
 /// Returns the amount that has moved, and the tokens in the same UTXOs.
-fn with_tokens(request: &TransferRequest, paid: Amount, tokens: &AssetAmounts) -> Vec<(Asset, Amount)> {
+fn with_tokens(
+    request: &TransferRequest,
+    paid: Amount,
+    tokens: &AssetAmounts,
+) -> Vec<(Asset, Amount)> {
     let tokens = tokens.iter().map(|(asset, sum)| (*asset, *sum));
     std::iter::once((request.intent.asset, paid)).chain(tokens).collect()
 }

@@ -4,8 +4,8 @@
 
 use super::{DecisionResult, Events, clearance::arrived_deposit, deposits, facts::check_time};
 use crate::{
-    Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, ErrorCode, State, Stream,
-    Timestamp, WalletId,
+    Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, PersonId, Refusal, State,
+    Stream, Timestamp, WalletId,
     charter::Role,
     deposit::{Deposit, DepositSeen},
     observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},

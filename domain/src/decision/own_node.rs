@@ -4,7 +4,7 @@
 //! Lightning is covered by bitcoin that the institution has elsewhere.
 
 use crate::{
-    AccountId, Address, AddressPath, Amount, DepositId, Intent, Network, Refusal, ErrorCode, State,
+    AccountId, Address, AddressPath, Amount, DepositId, ErrorCode, Intent, Network, Refusal, State,
     WalletId,
     deposit::DepositSeen,
     policy::{OwnNode, Upkeep},
@@ -40,7 +40,8 @@ fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refu
     let asset = holding.network.native_asset();
     let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset) else {
-        return ErrorCode::OwnNode.refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
+        return ErrorCode::OwnNode
+            .refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
     };
     let room = limit.min(ceiling.max).checked_sub(node_balance(state, holding.network));
     Ok(room.unwrap_or(Amount::ZERO))
@@ -115,7 +116,8 @@ pub(super) fn check_undo(state: &State, payment: &ConfirmedPayment) -> Result<()
 /// while the funds stay withdrawn, so a compromised server could invent the same amount again and again.
 pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     let DepositSeen { wallet, account, amount, .. } = *seen;
-    if !state.active_wallet(wallet)?.network.has_own_node() || amount <= state.active_account(account)?.available()
+    if !state.active_wallet(wallet)?.network.has_own_node()
+        || amount <= state.active_account(account)?.available()
     {
         return Ok(());
     }
@@ -235,7 +237,8 @@ pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(),
         return ErrorCode::OwnNode.refuse(reason);
     }
     if is_channel(&intent.destination) != intent.amount.is_zero() {
-        return ErrorCode::OwnNode.refuse("a channel is opened with an amount, and closed without one");
+        return ErrorCode::OwnNode
+            .refuse("a channel is opened with an amount, and closed without one");
     }
     check_peer(state, intent)
 }

@@ -8,7 +8,7 @@ use super::{
     DecisionResult, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
 };
 use crate::{
-    Amount, FundsModel, Intent, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId,
+    Amount, ErrorCode, FundsModel, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
     cancellation,
     command::Spends,
     key::{ActiveKey, KeyScheme},
@@ -17,7 +17,7 @@ use crate::{
         self, Abstention, AttemptAuthorised, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
     },
-    wallet::{self, BalanceReserved, Utxo, ActiveWallet, UtxosReserved},
+    wallet::{self, ActiveWallet, BalanceReserved, Utxo, UtxosReserved},
 };
 use std::collections::BTreeSet;
 
@@ -137,7 +137,11 @@ pub(super) fn authorise(
 
 /// Records a cosigner's partial signature, which `chains` has verified. The place is that of the
 /// cosigner's key in the wallet's descriptor, counted from 1.
-pub(super) fn record_partial(state: &State, id: TransferId, partial: PartiallySigned) -> DecisionResult {
+pub(super) fn record_partial(
+    state: &State,
+    id: TransferId,
+    partial: PartiallySigned,
+) -> DecisionResult {
     let transfer = state.transfer(id);
     let Some(attempts) = transfer.attempts() else { return transfer.not_now() };
     let key = state.key(attempts.current.key).existing()?;

@@ -5,7 +5,7 @@ use super::{
     proposal::{is_void, void},
 };
 use crate::{
-    PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp,
+    ErrorCode, PersonId, ProposalId, Refusal, State, Timestamp,
     charter::{self, PolicyChanged, Role},
     policy::Policy,
     proposal::{self, Answers, Subject},
@@ -31,7 +31,8 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
         return void(state, id, "of those who agreed, too few are approvers any more");
     }
     if now < in_force_at {
-        return ErrorCode::PolicyDelay.refuse(format!("any officer can veto it until {in_force_at}"));
+        return ErrorCode::PolicyDelay
+            .refuse(format!("any officer can veto it until {in_force_at}"));
     }
     if policy.version <= state.charter.in_force()?.policy.version {
         return void(state, id, "another policy came into force first");

@@ -2,7 +2,7 @@
 
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
-    Event, PersonId, ProposalId, Refusal, ErrorCode, State, Stream, Timestamp,
+    ErrorCode, Event, PersonId, ProposalId, Refusal, State, Stream, Timestamp,
     charter::{CharterInForce, Role},
     policy::Quorums,
     proposal::{

@@ -3,7 +3,7 @@
 
 use super::{DecisionResult, holds, moves, observers, own_node};
 use crate::{
-    Refusal, ErrorCode, State, TransferId,
+    ErrorCode, Refusal, State, TransferId,
     observation::ChainFact,
     transfer::{self, ConfirmedPayment, Transfer},
     wallet::{self, Reservation, ReservationRestored, SpentFunds},

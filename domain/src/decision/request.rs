@@ -8,10 +8,10 @@ use super::{
     proposal::{self, NewProposal},
 };
 use crate::{
-    ClientId, Intent, PersonId, Refusal, ErrorCode, State, Timestamp, TransferId, WalletId,
+    ClientId, ErrorCode, Intent, PersonId, Refusal, State, Timestamp, TransferId, WalletId,
     cancellation,
     charter::Role,
-    policy::{PolicyInput, PolicyContext, Label, Policy, PolicyDecision, Valuation},
+    policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
     transfer::{self, Requested, TransferRequest},
     usage::LateRequests,
@@ -222,11 +222,13 @@ fn check_fees_from(
         if fees_from == intent.account {
             return Ok(());
         }
-        return ErrorCode::FeesFrom.refuse("native coins and their fee must come from the same account");
+        return ErrorCode::FeesFrom
+            .refuse("native coins and their fee must come from the same account");
     }
     let claim = state.active_account(fees_from)?;
     if claim.asset != network.native_asset() {
-        return ErrorCode::FeesFrom.refuse(format!("fees on {network} are not paid in {}", claim.asset));
+        return ErrorCode::FeesFrom
+            .refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
     let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fees_from);
     if claim.client == client || is_upkeep {
@@ -283,7 +285,8 @@ fn evaluate(
         wallets: &state.wallets,
     };
     let class = policy.class(&state.clients, client);
-    let case = PolicyInput { intent, maker, client, class, wallet_tier, at, priced, refills, facts };
+    let case =
+        PolicyInput { intent, maker, client, class, wallet_tier, at, priced, refills, facts };
     Ok(policy.evaluate(&case))
 }
 

@@ -4,7 +4,7 @@
 
 use super::{DecisionResult, ask, observers};
 use crate::{
-    PersonId, ProposalId, ErrorCode, State, Stream, Timestamp,
+    ErrorCode, PersonId, ProposalId, State, Stream, Timestamp,
     charter::Role,
     observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},

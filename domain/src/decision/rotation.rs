@@ -10,7 +10,8 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     let tokens = &state.policy()?.tokens;
     let mut assets = holding.tokens().into_iter().chain([holding.network.native_asset()]);
     if assets.any(|asset| holding.left_behind(asset, tokens).is_none()) {
-        return ErrorCode::InternalMove.refuse("the wallet still holds something that is worth a sweep");
+        return ErrorCode::InternalMove
+            .refuse("the wallet still holds something that is worth a sweep");
     }
     if state.transfers_from(id).next().is_some() || holding.funds.has_reservations() {
         return ErrorCode::InternalMove.refuse("a transfer out of the wallet isn't over yet");

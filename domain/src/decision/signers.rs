@@ -2,7 +2,7 @@
 
 use super::{DecisionResult, labels};
 use crate::{
-    Bytes, ProposalId, Refusal, ErrorCode, SignerId, State, Timestamp,
+    Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
     charter::{Enrolment, Role},
     labels::{LabelChanged, LabelTarget},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
@@ -49,7 +49,12 @@ pub fn check_programs<'a>(
 }
 
 /// Records that the server has reached a signer, and what the signer runs. Also records a program that isn't admitted.
-pub(super) fn reach(state: &State, id: SignerId, report: ProgramReport, now: Timestamp) -> DecisionResult {
+pub(super) fn reach(
+    state: &State,
+    id: SignerId,
+    report: ProgramReport,
+    now: Timestamp,
+) -> DecisionResult {
     let charter = state.charter.in_force()?;
     if charter.is_offline(id) {
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
@@ -114,7 +119,11 @@ pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
 }
 
 /// Records a signer that the charter names from now on, and its label.
-pub(crate) fn enrol(state: &State, enrolment: &Enrolment, proposal: Option<ProposalId>) -> DecisionResult {
+pub(crate) fn enrol(
+    state: &State,
+    enrolment: &Enrolment,
+    proposal: Option<ProposalId>,
+) -> DecisionResult {
     let enrolled = Enrolled {
         running: enrolment.running.clone(),
         identity_key: enrolment.identity_key.clone(),

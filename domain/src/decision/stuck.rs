@@ -8,7 +8,8 @@ use super::{
     payment::{charge, check_attempt, fulfil, release, void},
 };
 use crate::{
-    Amount, FundsModel, ProposalId, Refusal, ErrorCode, State, Timestamp, TransferId, Txid, WalletId,
+    Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
+    WalletId,
     transfer::{
         self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
     },

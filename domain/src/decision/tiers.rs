@@ -2,10 +2,10 @@
 //! refused if it would make any wallet warmer than its tier says.
 
 use crate::{
-    FundsModel, Network, Refusal, ErrorCode, SignerId, State,
+    ErrorCode, FundsModel, Network, Refusal, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, CeremonyPlan, Protocol},
-    wallet::{ParticipantCounts, ActiveWallet, Tier},
+    wallet::{ActiveWallet, ParticipantCounts, Tier},
 };
 use std::collections::BTreeSet;
 
@@ -35,7 +35,8 @@ pub(super) fn check(
     let charter = state.charter.in_force()?;
     for (tier, key, signers) in &wallets {
         let threshold = key.plan.threshold;
-        let holders = ParticipantCounts::new(charter, threshold, key.cosigners.len(), signers, &hot_signers);
+        let holders =
+            ParticipantCounts::new(charter, threshold, key.cosigners.len(), signers, &hot_signers);
         holders.check(*tier).map_err(|refusal| {
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
@@ -111,8 +112,13 @@ pub(super) fn check_witnesses(
     outside_cosigners: usize,
 ) -> Result<(), Refusal> {
     let signers = plan.participants.iter().copied().collect();
-    let holders =
-        ParticipantCounts::new(charter, plan.threshold, outside_cosigners, &signers, &BTreeSet::new());
+    let holders = ParticipantCounts::new(
+        charter,
+        plan.threshold,
+        outside_cosigners,
+        &signers,
+        &BTreeSet::new(),
+    );
     let witnesses = charter.witnesses();
     let overlap = u16::try_from(holders.overlap(witnesses)).unwrap_or(u16::MAX);
     let needed = charter.cosignatures(overlap);

@@ -9,7 +9,7 @@ use super::{
     proposal::{can_answer, proposal_context, record_answer},
 };
 use crate::{
-    Event, PersonId, ProposalId, Refusal, ErrorCode, State, Timestamp,
+    ErrorCode, Event, PersonId, ProposalId, Refusal, State, Timestamp,
     proposal::{ApprovedProposal, BookedSums, Booking, Opened, Subject},
     statement::{self, ListedProposal, SignedAnswer, VerifiedVote},
 };
@@ -60,7 +60,8 @@ pub fn statement_together(
     for &id in proposals {
         // All approvals are decided on the same state, so the second one wouldn't know of the first.
         if !seen.insert(id) {
-            return ErrorCode::AlreadyAnswered.refuse(format!("the list names proposal {id} twice"));
+            return ErrorCode::AlreadyAnswered
+                .refuse(format!("the list names proposal {id} twice"));
         }
         list.push(listed(state, id).map_err(|Refusal { rule, reason }| {
             let advice = "Nothing is approved: sign the list again without it";

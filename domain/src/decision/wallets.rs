@@ -2,10 +2,10 @@
 
 use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
-    Address, AddressPath, Branch, PersonId, Refusal, ErrorCode, SignatureKind, State, WalletId,
+    Address, AddressPath, Branch, ErrorCode, PersonId, Refusal, SignatureKind, State, WalletId,
     charter::Role,
     key::{self, KeyScheme, Protocol},
-    wallet::{self, AddressDerived, Created, DerivedAddress, ActiveWallet},
+    wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
 };
 
 /// Returns the kind of signature that keys of this protocol make for networks, if any.
@@ -62,7 +62,11 @@ pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressP
     })
 }
 
-pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> DecisionResult {
+pub(super) fn derive_address(
+    state: &State,
+    id: WalletId,
+    derived: AddressDerived,
+) -> DecisionResult {
     let holding = state.active_wallet(id)?;
     if let Some(owner) = derived.account {
         let claim = state.active_account(owner)?;
@@ -101,6 +105,9 @@ pub(super) fn path_of(holding: &ActiveWallet, address: &Address) -> Result<Addre
 }
 
 /// The address whose balance has what arrives at this one.
-pub(super) fn balance_of(holding: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
+pub(super) fn balance_of(
+    holding: &ActiveWallet,
+    address: &Address,
+) -> Result<AddressPath, Refusal> {
     if holding.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(holding, address) }
 }

@@ -5,8 +5,8 @@
 //! the server can report another one, it must report the reorganisation that removed the first.
 
 use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ProposalId, Refusal, ErrorCode,
-    Timestamp, WalletId, event::events, text::named_enum,
+    AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
+    Refusal, Timestamp, WalletId, event::events, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -287,7 +287,9 @@ impl Aggregate for Deposit {
                 Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
                 Command::Reorganise,
             ) => Ok(vec![Reorganised { block: seen.block.clone() }.into()]),
-            (state, _) => ErrorCode::DepositState.refuse(format!("the deposit is {}", state.name())),
+            (state, _) => {
+                ErrorCode::DepositState.refuse(format!("the deposit is {}", state.name()))
+            }
         }
     }
 

@@ -63,14 +63,18 @@ fn a_deposit_is_credited_once_it_has_enough_confirmations() {
     given::<Deposit>([]).when(credit(3)).then_refused(ErrorCode::DepositState);
     given::<Deposit>([seen(1).into()]).when(credit(2)).then_refused(ErrorCode::DepositState);
     given::<Deposit>([seen(1).into()]).when(credit(3)).then([credited()]);
-    given::<Deposit>([seen(1).into(), credited()]).when(credit(4)).then_refused(ErrorCode::DepositState);
+    given::<Deposit>([seen(1).into(), credited()])
+        .when(credit(4))
+        .then_refused(ErrorCode::DepositState);
 }
 
 #[test]
 fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
     for (origin, matures) in [(DepositOrigin::Coinbase, 100), (DepositOrigin::PegOut, 6)] {
         let arrived = || DepositEvent::from(DepositSeen { origin, ..seen(1) });
-        given::<Deposit>([arrived()]).when(credit(matures - 1)).then_refused(ErrorCode::DepositState);
+        given::<Deposit>([arrived()])
+            .when(credit(matures - 1))
+            .then_refused(ErrorCode::DepositState);
         let credited = Credited { confirmations: matures };
         given::<Deposit>([arrived()]).when(credit(matures)).then([credited.into()]);
     }

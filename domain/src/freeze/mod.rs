@@ -2,8 +2,8 @@
 //! can't undo what signers have already signed.
 
 use crate::{
-    Address, Aggregate, ClientId, Corrupt, FreezeId, Intent, Network, PersonId, ProposalId,
-    Refusal, ErrorCode, Timestamp, WalletId, event::events,
+    Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, PersonId,
+    ProposalId, Refusal, Timestamp, WalletId, event::events,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,9 +111,8 @@ impl Freezes {
             |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.person == set.person);
         match same.filter(is_own).nth(1) {
             None => Ok(()),
-            Some(id) => {
-                ErrorCode::FreezeState.refuse(format!("your freeze {id} stops {} already", set.scope))
-            }
+            Some(id) => ErrorCode::FreezeState
+                .refuse(format!("your freeze {id} stops {} already", set.scope)),
         }
     }
 

@@ -1,8 +1,8 @@
 //! Backups of shares: who has pieces of one, and when officers last showed that they can restore
 //! it. The pieces themselves are on paper, and never in the log.
 
-use super::{ActiveKey, BackedUp, KeyScheme, KeyEvent, Protocol, RecoveryDrilled};
-use crate::{Refusal, ErrorCode, SignerId};
+use super::{ActiveKey, BackedUp, KeyEvent, KeyScheme, Protocol, RecoveryDrilled};
+use crate::{ErrorCode, Refusal, SignerId};
 use std::collections::BTreeSet;
 
 /// The most officers with a piece of one share (docs/decisions/0034-backups.md).

@@ -6,11 +6,11 @@
 //! Each try has its own epoch number, so that nothing of a failed try is mistaken for the next one.
 
 use super::{
-    ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, KeyScheme,
-    EpochAdvanced, EpochConfirmed, KeyChange, KeyEvent, Protocol, RoundPublished,
+    ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, EpochAdvanced,
+    EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
     making::publish_round,
 };
-use crate::{Bytes, PersonId, ProposalId, Refusal, ErrorCode, SignerId};
+use crate::{Bytes, ErrorCode, PersonId, ProposalId, Refusal, SignerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,9 +2,10 @@
 //! log, so that all participants get the same. The key exists once all have confirmed the same one.
 
 use super::{
-    Activated, ActiveKey, Ceremony, Confirmed, KeyScheme, KeyEvent, MAX_ROUNDS, PossessionStatus, RoundPublished,
+    Activated, ActiveKey, Ceremony, Confirmed, KeyEvent, KeyScheme, MAX_ROUNDS, PossessionStatus,
+    RoundPublished,
 };
-use crate::{Bytes, Refusal, ErrorCode, SignerId};
+use crate::{Bytes, ErrorCode, Refusal, SignerId};
 use std::collections::BTreeMap;
 
 impl ActiveKey {
@@ -50,7 +51,8 @@ pub(super) fn publish_round(
         None => false,
     };
     if !is_due {
-        return ErrorCode::CeremonyDisagreement.refuse(format!("round {} is not due", published.round));
+        return ErrorCode::CeremonyDisagreement
+            .refuse(format!("round {} is not due", published.round));
     }
     let round = rounds.get(&published.round);
     match round.and_then(|round| round.get(&published.signer)) {
@@ -69,7 +71,8 @@ impl Ceremony {
         if self.plan.participants.contains(&signer) {
             Ok(())
         } else {
-            ErrorCode::SignerState.refuse(format!("signer {signer} does not take part in this ceremony"))
+            ErrorCode::SignerState
+                .refuse(format!("signer {signer} does not take part in this ceremony"))
         }
     }
 

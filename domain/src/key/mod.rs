@@ -11,13 +11,13 @@ mod plan;
 mod proof;
 mod protocol;
 
-pub use change::{ShareChange, ChangeCommand};
+pub use change::{ChangeCommand, ShareChange};
 pub use command::Command;
 pub use event::*;
 pub use protocol::{KeyScheme, Protocol};
 
 use crate::{
-    Aggregate, Bytes, Corrupt, ProposalId, Refusal, ErrorCode, SignerId, Timestamp, WalletId,
+    Aggregate, Bytes, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, Timestamp, WalletId,
     freeze::check_reason,
 };
 use serde::{Deserialize, Serialize};
@@ -259,9 +259,10 @@ impl Aggregate for Key {
             (Self::Ceremony(ceremony), E::Activated(activated)) => {
                 Self::Active(ActiveKey::from_ceremony(ceremony, activated))
             }
-            (Self::Active(active), E::Proven(proven)) => {
-                Self::Active(ActiveKey { proof: PossessionStatus::Given { epoch: proven.epoch }, ..active })
-            }
+            (Self::Active(active), E::Proven(proven)) => Self::Active(ActiveKey {
+                proof: PossessionStatus::Given { epoch: proven.epoch },
+                ..active
+            }),
             (Self::Active(mut active), E::CosignerProven(proven)) => {
                 active.parts.insert(proven.place, proven.signature.clone());
                 Self::Active(active)

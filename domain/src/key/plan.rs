@@ -1,7 +1,7 @@
 //! Checks whether a ceremony can be carried out. The quorum decides whether it may be.
 
 use super::{CeremonyPlan, Cosigner, KeyScheme};
-use crate::{Refusal, ErrorCode, SignerId};
+use crate::{ErrorCode, Refusal, SignerId};
 use std::collections::BTreeSet;
 
 /// The longest key expression (BIP 380). An extended key has 111 bytes, and its origin has ten steps at most.
@@ -23,13 +23,15 @@ impl CeremonyPlan {
                      {threshold} of {holders}"
                 ))
             }
-            KeyScheme::Whole if threshold != 1 || holders == 0 || holders > 10 => ErrorCode::CeremonyPlan
-                .refuse(format!(
+            KeyScheme::Whole if threshold != 1 || holders == 0 || holders > 10 => {
+                ErrorCode::CeremonyPlan.refuse(format!(
                     "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
                  {holders}"
-                )),
+                ))
+            }
             KeyScheme::Shares | KeyScheme::Whole if !cosigners.is_empty() => {
-                ErrorCode::CeremonyPlan.refuse("only a multisig key has cosigners besides its holders")
+                ErrorCode::CeremonyPlan
+                    .refuse("only a multisig key has cosigners besides its holders")
             }
             KeyScheme::Cosigners => self.check_cosigners(cosigners),
             KeyScheme::Shares | KeyScheme::Whole => Ok(()),
@@ -53,7 +55,8 @@ impl CeremonyPlan {
         let names: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.name).collect();
         let keys: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.key).collect();
         if names.len() != cosigners.len() || keys.len() != cosigners.len() {
-            return ErrorCode::CeremonyPlan.refuse("two cosigners have the same name or the same key");
+            return ErrorCode::CeremonyPlan
+                .refuse("two cosigners have the same name or the same key");
         }
         if let Some(cosigner) = cosigners.iter().find(|cosigner| !cosigner.name.is_id()) {
             let name = &cosigner.name;

@@ -2,8 +2,8 @@
 //! so that no deposit arrives at a key that can't sign. After a change of shares, the new ones do it
 //! again. The caller has verified the signatures, and auditors verify them again.
 
-use super::{ActiveKey, CosignerProven, KeyScheme, KeyEvent, PossessionStatus, Proven};
-use crate::{Bytes, Refusal, ErrorCode};
+use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Proven};
+use crate::{Bytes, ErrorCode, Refusal};
 
 impl ActiveKey {
     /// What a spend proof calls the key: its public key. A multisig key has none of its own, so its
@@ -48,10 +48,13 @@ impl ActiveKey {
             ));
         }
         if !matches!(proven.signature.as_slice().len(), 64 | 65) {
-            return ErrorCode::KeyUnproven.refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
+            return ErrorCode::KeyUnproven
+                .refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
         }
         self.check_epoch(proven.epoch)?;
-        if self.parts.contains_key(&proven.place) || matches!(self.proof, PossessionStatus::Given { .. }) {
+        if self.parts.contains_key(&proven.place)
+            || matches!(self.proof, PossessionStatus::Given { .. })
+        {
             return Ok(Vec::new());
         }
         Ok(vec![proven.into()])

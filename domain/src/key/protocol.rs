@@ -43,7 +43,9 @@ impl Protocol {
 
     pub const fn scheme(self) -> KeyScheme {
         match self {
-            Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => KeyScheme::Shares,
+            Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => {
+                KeyScheme::Shares
+            }
             Self::Pkcs11Secp256k1
             | Self::Pkcs11P256
             | Self::Pkcs11Ed25519

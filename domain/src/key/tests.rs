@@ -75,7 +75,9 @@ fn a_key_is_requested_once_with_a_plan_that_can_work() {
 fn a_key_is_approved_once() {
     given::<Key>([requested()]).when(Command::Approve).then([approved()]);
     given::<Key>([]).when(Command::Approve).then_refused(ErrorCode::KeyState);
-    given::<Key>([requested(), approved()]).when(Command::Approve).then_refused(ErrorCode::KeyState);
+    given::<Key>([requested(), approved()])
+        .when(Command::Approve)
+        .then_refused(ErrorCode::KeyState);
 }
 
 #[test]
@@ -92,10 +94,15 @@ fn a_key_is_active_once_all_participants_have_confirmed_it() {
 #[test]
 fn a_key_signs_for_one_wallet() {
     let assigned = |n| Assigned { wallet: WalletId(Uuid::from_u128(n)) };
-    given::<Key>([requested()]).when(Command::Assign(assigned(1))).then_refused(ErrorCode::KeyState);
+    given::<Key>([requested()])
+        .when(Command::Assign(assigned(1)))
+        .then_refused(ErrorCode::KeyState);
     let bound =
         given::<Key>(active()).when(Command::Assign(assigned(1))).then([assigned(1).into()]);
-    assert_eq!(bound.decide(Command::Assign(assigned(2))).map_err(|r| r.rule), Err(ErrorCode::KeyState));
+    assert_eq!(
+        bound.decide(Command::Assign(assigned(2))).map_err(|r| r.rule),
+        Err(ErrorCode::KeyState)
+    );
 }
 
 #[test]
@@ -105,7 +112,9 @@ fn a_quarantined_key_is_not_active() {
         .when(Command::Quarantine(quarantined.clone()))
         .then([quarantined.clone().into()]);
     assert!(key.active().is_err());
-    given::<Key>([requested()]).when(Command::Quarantine(quarantined)).then_refused(ErrorCode::KeyState);
+    given::<Key>([requested()])
+        .when(Command::Quarantine(quarantined))
+        .then_refused(ErrorCode::KeyState);
 }
 
 #[test]
@@ -154,9 +163,15 @@ fn a_round_begins_after_all_have_published_the_one_before() {
     let history = [requested(), approved(), published(1, 1, 7).into()];
     given::<Key>(history.clone()).when(publish(2, 1, 8)).then([published(2, 1, 8).into()]);
     given::<Key>(history.clone()).when(publish(1, 1, 7)).then_nothing();
-    given::<Key>(history.clone()).when(publish(1, 1, 8)).then_refused(ErrorCode::CeremonyDisagreement);
-    given::<Key>(history.clone()).when(publish(1, 2, 7)).then_refused(ErrorCode::CeremonyDisagreement);
-    given::<Key>(history.clone()).when(publish(1, 0, 7)).then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history.clone())
+        .when(publish(1, 1, 8))
+        .then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history.clone())
+        .when(publish(1, 2, 7))
+        .then_refused(ErrorCode::CeremonyDisagreement);
+    given::<Key>(history.clone())
+        .when(publish(1, 0, 7))
+        .then_refused(ErrorCode::CeremonyDisagreement);
     given::<Key>(history).when(publish(3, 1, 7)).then_refused(ErrorCode::SignerState);
 }
 

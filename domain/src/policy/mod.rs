@@ -19,14 +19,14 @@ mod tests;
 mod tighten;
 mod visits;
 
-pub use case::{AllowlistDates, PolicyInput, PolicyContext};
+pub use case::{AllowlistDates, PolicyContext, PolicyInput};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,
 };
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use label::{Label, LabelError, is_hidden};
-pub use lint::{LintFinding, FindingKind, lint, lint_observers};
+pub use lint::{FindingKind, LintFinding, lint, lint_observers};
 pub use quantity::{CENTS, QuantityError, format_amount, parse_amount, places};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};

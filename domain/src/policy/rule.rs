@@ -1,6 +1,6 @@
 //! One rule of a policy: which transfers it applies to, and what it demands of them.
 
-use super::{RuleEffect, Destination, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
+use super::{Destination, Label, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
 use crate::{Amount, Asset, ClientId, Network, PersonId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

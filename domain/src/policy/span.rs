@@ -63,7 +63,11 @@ mod tests {
     #[test]
     fn a_length_of_time_is_read_and_written() {
         for (text, seconds) in [("0s", 0), ("90s", 90), ("24h", 86_400), ("1d 12h", 129_600)] {
-            assert_eq!(TimeSpan::try_from(text.to_owned()).map(|span| span.0), Ok(seconds), "{text}");
+            assert_eq!(
+                TimeSpan::try_from(text.to_owned()).map(|span| span.0),
+                Ok(seconds),
+                "{text}"
+            );
         }
         for (seconds, text) in [(0, "0s"), (90, "1m 30s"), (86_400, "1d"), (129_600, "1d 12h")] {
             assert_eq!(TimeSpan(seconds).to_string(), text);

@@ -2,7 +2,7 @@
 //! price source signs each one, so the server can't make one up.
 
 use crate::{
-    Aggregate, Amount, Asset, Bytes, Corrupt, Refusal, ErrorCode, Timestamp, event::events,
+    Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, event::events,
     policy::Label,
 };
 use serde::{Deserialize, Serialize};

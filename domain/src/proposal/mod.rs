@@ -10,7 +10,7 @@ pub(crate) use kinds::ApprovedProposal;
 pub use kinds::*;
 
 use crate::{
-    Aggregate, Corrupt, PersonId, Refusal, ErrorCode, Timestamp,
+    Aggregate, Corrupt, ErrorCode, PersonId, Refusal, Timestamp,
     policy::Quorums,
     statement::{Answer, SignedAnswer, VerifiedVote},
 };
@@ -339,7 +339,9 @@ impl Aggregate for Proposal {
             }
             (Self::QuorumReached(_), E::Vetoed(_)) => Self::Closed(ClosedProposal::Vetoed),
             (Self::QuorumReached(_), E::Fulfilled(_)) => Self::Closed(ClosedProposal::Fulfilled),
-            (Self::Open(_) | Self::QuorumReached(_), E::Voided(_)) => Self::Closed(ClosedProposal::Voided),
+            (Self::Open(_) | Self::QuorumReached(_), E::Voided(_)) => {
+                Self::Closed(ClosedProposal::Voided)
+            }
             (_, event) => {
                 return Err(Corrupt { aggregate: Self::KIND, state: name, event: event.kind() });
             }

@@ -149,7 +149,9 @@ fn open(opened: &Opened) -> Command {
 fn a_proposal_is_opened_once_and_with_a_reachable_quorum() {
     let question = opened(2, &[2, 3, 4]);
     given::<Proposal>([]).when(open(&question)).then([question.clone().into()]);
-    given::<Proposal>([question.clone().into()]).when(open(&question)).then_refused(ErrorCode::IdTaken);
+    given::<Proposal>([question.clone().into()])
+        .when(open(&question))
+        .then_refused(ErrorCode::IdTaken);
     for wrong in [opened(1, &[2, 3]), opened(3, &[2, 3]), opened(0, &[])] {
         given::<Proposal>([]).when(open(&wrong)).then_refused(ErrorCode::PolicyInvalid);
     }
@@ -262,5 +264,7 @@ fn approvals_are_used_up_or_voided_only_once() {
         .when(Command::Void { reason: reason.clone() })
         .then([Voided { reason }.into()]);
     assert_eq!(voided.decide(Command::Fulfil).map_err(|r| r.rule), Err(ErrorCode::ProposalNotOpen));
-    given::<Proposal>([question.into()]).when(Command::Fulfil).then_refused(ErrorCode::ProposalNotOpen);
+    given::<Proposal>([question.into()])
+        .when(Command::Fulfil)
+        .then_refused(ErrorCode::ProposalNotOpen);
 }

@@ -5,8 +5,8 @@
 //! is recorded about the same two records. After an explanation, only another gap between them is news.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, PersonId, ProposalId, Refusal, ErrorCode,
-    Timestamp, WalletId,
+    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, ErrorCode, PersonId, ProposalId,
+    Refusal, Timestamp, WalletId,
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
@@ -181,7 +181,9 @@ impl Reconciliation {
             (ReconciledRecord::Balance(wallet, asset), Gap::Less(missing)) => {
                 self.shortfall(*wallet, *asset) >= Some(missing)
             }
-            (ReconciledRecord::Balance(..) | ReconciledRecord::Counter(_), _) => self.about.contains(&about),
+            (ReconciledRecord::Balance(..) | ReconciledRecord::Counter(_), _) => {
+                self.about.contains(&about)
+            }
         };
         let explained = self.explained.get(&about.to_string());
         !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)

@@ -14,8 +14,8 @@ pub use event::*;
 pub use history::EpochClaims;
 
 use crate::{
-    AccountId, Aggregate, Amount, Asset, Corrupt, Digest, Network, PersonId, Position, ProposalId,
-    Refusal, ErrorCode, AssetAmounts, Timestamp, Tokens, WalletId,
+    AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
+    PersonId, Position, ProposalId, Refusal, Timestamp, Tokens, WalletId,
     account::ActiveAccount,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
@@ -190,7 +190,8 @@ impl Reserves {
         epoch.position = position;
         epoch.owed = owed;
         epoch.tokens = tokens;
-        let reserves = wallets.iter().filter_map(|(id, wallet)| Some((*id, Reserve::from_wallet(wallet)?)));
+        let reserves =
+            wallets.iter().filter_map(|(id, wallet)| Some((*id, Reserve::from_wallet(wallet)?)));
         epoch.wallets = reserves.collect();
     }
 }

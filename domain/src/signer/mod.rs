@@ -2,7 +2,7 @@
 //! it is offline, what it runs, and whether people trust it. Other signers depend only on the last two.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Head, PersonId, ProposalId, Refusal, ErrorCode, SignerId, Timestamp,
+    Aggregate, Bytes, Corrupt, ErrorCode, Head, PersonId, ProposalId, Refusal, SignerId, Timestamp,
     event::events,
     freeze::check_reason,
     policy::Label,
@@ -193,7 +193,9 @@ impl Aggregate for Signer {
             (_, Command::Release(released)) if self.quarantine.is_some() => {
                 Ok(vec![released.into()])
             }
-            (_, Command::Release(_)) => ErrorCode::SignerState.refuse("the signer is not quarantined"),
+            (_, Command::Release(_)) => {
+                ErrorCode::SignerState.refuse("the signer is not quarantined")
+            }
             (_, Command::Visit(visited)) => self.record_visit(visited),
             (_, Command::Reach(report)) => self.record_report(report),
             (Reachability::Enrolled | Reachability::Active, Command::Lose { reason }) => {
@@ -212,22 +214,31 @@ impl Aggregate for Signer {
                 self.reach = Reachability::Enrolled;
                 self.running.clone_from(&enrolled.running);
             }
-            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Reached(reached)) => {
+            (
+                Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
+                E::Reached(reached),
+            ) => {
                 self.reach = Reachability::Active;
                 self.running = Some(reached.report.running.clone());
                 self.reported_at = self.reported_at.max(Some(reached.report.at));
             }
-            (Reachability::Enrolled | Reachability::Active, E::Lost(_)) => self.reach = Reachability::Unreachable,
-            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Quarantined(quarantined))
-                if self.quarantine.is_none() =>
-            {
+            (Reachability::Enrolled | Reachability::Active, E::Lost(_)) => {
+                self.reach = Reachability::Unreachable
+            }
+            (
+                Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
+                E::Quarantined(quarantined),
+            ) if self.quarantine.is_none() => {
                 self.quarantine = Some(quarantined.clone());
             }
             (_, E::Released(_)) if self.quarantine.is_some() => {
                 self.quarantine = None;
                 self.is_pardoned = self.visit.is_some();
             }
-            (Reachability::Enrolled | Reachability::Active | Reachability::Unreachable, E::Visited(visited)) => {
+            (
+                Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
+                E::Visited(visited),
+            ) => {
                 let before = self.visit.replace(visited.clone()).map(|before| before.seal);
                 self.seal_before = before.filter(|before| *before != visited.seal);
                 self.running = Some(visited.running.clone());

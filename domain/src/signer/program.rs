@@ -1,7 +1,7 @@
 //! What a signer says that it runs. This shows mistakes and forgotten updates. It doesn't show a hacked
 //! signer, which can lie.
 
-use crate::{Bytes, Digest, Refusal, ErrorCode, Timestamp, policy::Label};
+use crate::{Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label};
 use serde::{Deserialize, Serialize};
 
 /// A report counts for this long before and after its time, so a stolen server can't keep one for later.

@@ -4,7 +4,7 @@ use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
     charter::ServiceAccountSignature,
-    clearance::{ScreeningSubject, Answered, ScreeningAuthor, Party, AddressOwnershipProof},
+    clearance::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
     observation::ChainFact,
@@ -42,7 +42,9 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
         AddressOwnershipProof::Message { at, nonce, signature } => {
             phrase!("message {} of {}, signed {}", nonce, at, Phrase::quoted(signature))
         }
-        AddressOwnershipProof::Payment { at, deposit } => phrase!("test payment {} of {}", deposit, at),
+        AddressOwnershipProof::Payment { at, deposit } => {
+            phrase!("test payment {} of {}", deposit, at)
+        }
     });
     let mut message = Message::titled("Strongroom clearance, version 1")
         .field("About:", about)
@@ -58,7 +60,9 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
     message.field("Log:", log).to_string()
 }
 
-fn signed_by(ServiceAccountSignature { machine, at, signature: _ }: &ServiceAccountSignature) -> Message {
+fn signed_by(
+    ServiceAccountSignature { machine, at, signature: _ }: &ServiceAccountSignature,
+) -> Message {
     Message::default().field("By machine:", machine).field("At:", at)
 }
 
@@ -98,7 +102,11 @@ fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
 
 /// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it
 /// ([`crate::fact_content`]).
-pub fn observation(log: LogId, signed: &ServiceAccountSignature, contents: &BTreeMap<ChainFact, Digest>) -> String {
+pub fn observation(
+    log: LogId,
+    signed: &ServiceAccountSignature,
+    contents: &BTreeMap<ChainFact, Digest>,
+) -> String {
     Message::titled("Strongroom observation, version 1")
         .line("My own nodes show that")
         .lines(contents.iter().map(|(fact, content)| phrase!("- {} (SHA-256 {})", fact, content)))
@@ -153,7 +161,9 @@ pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
     };
     let author = match author {
         clients::ClientStatusAuthor::Server(signed) => signed_by(signed),
-        clients::ClientStatusAuthor::Officers { .. } | clients::ClientStatusAuthor::Officer(_) => Message::default(),
+        clients::ClientStatusAuthor::Officers { .. } | clients::ClientStatusAuthor::Officer(_) => {
+            Message::default()
+        }
     };
     message.fields("Record:", record).and(author).field("Log:", log).to_string()
 }

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Digest, PersonId,
-    charter::{CharterInForce, CharterText, Enrolment, SignerConnectivity, Resumption},
+    charter::{CharterInForce, CharterText, Enrolment, Resumption, SignerConnectivity},
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
@@ -21,7 +21,10 @@ pub fn founding(charter: &CharterText) -> String {
             edition
         ))
         .line(phrase!("  ed25519 {}", charter.log_key))
-        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::sha256(charter.log_key_ml_dsa_44.as_slice())))
+        .line(phrase!(
+            "  ml-dsa-44 SHA-256 {}",
+            Digest::sha256(charter.log_key_ml_dsa_44.as_slice())
+        ))
         .line("")
         .and(charter.people.iter().map(describe_person).collect())
         .and(charter.signers.iter().map(describe_signer).collect())

@@ -10,7 +10,7 @@ use crate::{
     Digest, FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId,
     SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
     call::Function,
-    clearance::{ScreeningSubject, ScreeningCheck},
+    clearance::{ScreeningCheck, ScreeningSubject},
     freeze::FreezeScope,
     observation::ChainFact,
     policy::{EffectKind, Label, Requirement},
@@ -135,7 +135,10 @@ impl Phrase {
         for character in text.chars() {
             if shown.len() >= MAX_SHOWN {
                 let start = String::from_iter(shown);
-                return Self(format!("\"{start}\"... (SHA-256 {})", Digest::sha256(text.as_bytes())));
+                return Self(format!(
+                    "\"{start}\"... (SHA-256 {})",
+                    Digest::sha256(text.as_bytes())
+                ));
             }
             match character {
                 // Runs of spaces could imitate the columns of a message where a terminal wraps the line.

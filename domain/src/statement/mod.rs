@@ -25,7 +25,7 @@ pub use signer::{
 pub use together::{ListedProposal, approval_together};
 
 use crate::{
-    Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, ErrorCode, State, Tokens,
+    Amount, Asset, Bytes, ErrorCode, Head, LogId, PersonId, ProposalId, Refusal, State, Tokens,
     approval_key::VoteEvidence,
     labels::{LabelTarget, Labels},
     proposal::Answers,
@@ -128,7 +128,11 @@ pub(crate) fn verify_together(
     Ok(VerifiedVote { is_together: true, ..verify_statement(state, text, signed)? })
 }
 
-fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<VerifiedVote, Refusal> {
+fn verify_statement(
+    state: &State,
+    text: &str,
+    signed: &SignedAnswer,
+) -> Result<VerifiedVote, Refusal> {
     let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
     let person =
         state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;

@@ -7,7 +7,7 @@ use super::{
     phrase, quantity,
 };
 use crate::{
-    PersonId, State, AssetAmounts,
+    AssetAmounts, PersonId, State,
     proposal::{Opened, Subject},
 };
 

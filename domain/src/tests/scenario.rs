@@ -1,7 +1,7 @@
 //! The form of every aggregate's tests: given some events, when a command comes, then these events
 //! or this refusal.
 
-use crate::{Aggregate, Corrupt, Refusal, ErrorCode, Timestamp};
+use crate::{Aggregate, Corrupt, ErrorCode, Refusal, Timestamp};
 use std::fmt::Debug;
 
 pub(crate) struct Given<A>(A);

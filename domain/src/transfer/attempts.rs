@@ -10,7 +10,7 @@ use super::{
     Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
     SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, ProposalId, Refusal, ErrorCode, Txid, deposit::BlockRef};
+use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -343,13 +343,15 @@ impl Attempts {
         let paid = confirmed.paid;
         let amount = self.request.intent.amount_after_fee(payment.authorised.fee)?;
         if paid != amount {
-            return ErrorCode::AmountInvalid.refuse(format!("the transfer pays {amount}, not {paid}"));
+            return ErrorCode::AmountInvalid
+                .refuse(format!("the transfer pays {amount}, not {paid}"));
         }
         check_cost(&self.request, confirmed.fee)?;
         let child = self.children(confirmed.attempt);
         let child = child.filter(|child| Some(child.authorised.attempt) == confirmed.child).last();
         if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
-            return ErrorCode::AttemptState.refuse("name the CPFP child that is final with the payment");
+            return ErrorCode::AttemptState
+                .refuse("name the CPFP child that is final with the payment");
         }
         let child_fee = child.map_or(Amount::ZERO, |child| child.authorised.fee);
         let authorised_fee = payment.authorised.fee.checked_add(child_fee).unwrap_or_default();
@@ -375,7 +377,8 @@ impl Attempts {
         check_transaction(signed, &abandoned.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorised.fee);
         if abandoned.fee > max_cost {
-            return ErrorCode::FeeCap.refuse(format!("the cancellation can cost at most {max_cost}"));
+            return ErrorCode::FeeCap
+                .refuse(format!("the cancellation can cost at most {max_cost}"));
         }
         Ok(vec![abandoned.into()])
     }

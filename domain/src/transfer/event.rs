@@ -2,7 +2,7 @@
 
 use super::{BatchPayout, InternalTransfer};
 use crate::{
-    Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, ErrorCode, SignerId, Timestamp,
+    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, PersonId, ProposalId, SignerId, Timestamp,
     TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
     wallet::OutPoint,
 };

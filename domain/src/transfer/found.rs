@@ -6,7 +6,7 @@ use super::{
     AttemptAuthorised, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{Refusal, ErrorCode};
+use crate::{ErrorCode, Refusal};
 use serde::{Deserialize, Serialize};
 
 /// An attempt that another one followed before it was signed.

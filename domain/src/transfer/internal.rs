@@ -8,7 +8,7 @@
 
 use super::{MoveRequested, TransferRequest};
 use crate::{
-    AddressPath, ProposalId, Refusal, AssetAmounts, TransferId, WalletId,
+    AddressPath, AssetAmounts, ProposalId, Refusal, TransferId, WalletId,
     wallet::{OutPoint, Wallet, paid_successor},
 };
 use serde::{Deserialize, Serialize};

@@ -25,7 +25,9 @@ pub use internal::InternalTransfer;
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
-use crate::{Aggregate, Corrupt, ProposalId, Refusal, ErrorCode, Timestamp, Txid, freeze::check_reason};
+use crate::{
+    Aggregate, Corrupt, ErrorCode, ProposalId, Refusal, Timestamp, Txid, freeze::check_reason,
+};
 use serde::{Deserialize, Serialize};
 
 #[cfg(test)]

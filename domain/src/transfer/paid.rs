@@ -2,8 +2,8 @@
 //! payment is refused because of it.
 
 use crate::{
-    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy, proposal::TransferAnomaly,
-    state::packed,
+    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy,
+    proposal::TransferAnomaly, state::packed,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

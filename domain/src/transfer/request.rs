@@ -1,10 +1,12 @@
 //! The request of a transfer, and what has become of it since: its approval and its raised fee cap.
 
 use super::{
-    AttemptAuthorised, BatchRole, Cancelled, InternalTransfer, Requested, TransferEvent, attempts::check_fee,
+    AttemptAuthorised, BatchRole, Cancelled, InternalTransfer, Requested, TransferEvent,
+    attempts::check_fee,
 };
 use crate::{
-    Amount, ClientId, Intent, PersonId, ProposalId, Refusal, ErrorCode, Timestamp, policy::Valuation,
+    Amount, ClientId, ErrorCode, Intent, PersonId, ProposalId, Refusal, Timestamp,
+    policy::Valuation,
 };
 use serde::{Deserialize, Serialize};
 

@@ -186,9 +186,13 @@ fn each_signer_refuses_the_current_attempt_once() {
 fn a_confirmed_payment_has_the_approved_amount_and_fee() {
     for steps in [4, 5] {
         let confirm = |attempt, paid, fee| Command::Confirm(confirmed(attempt, paid, fee));
-        given::<Transfer>(life(steps)).when(confirm(1, 99, 5)).then_refused(ErrorCode::AmountInvalid);
+        given::<Transfer>(life(steps))
+            .when(confirm(1, 99, 5))
+            .then_refused(ErrorCode::AmountInvalid);
         given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::FeeCap);
-        given::<Transfer>(life(steps)).when(confirm(2, 100, 5)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(life(steps))
+            .when(confirm(2, 100, 5))
+            .then_refused(ErrorCode::AttemptState);
         // Below the transfer's fee cap, but more than the attempt may cost.
         given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::FeeCap);
         given::<Transfer>(life(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
@@ -245,7 +249,10 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
     // Its approvals are used up, so nobody signs another payment.
     let raised = FeeCapRaised { proposal: PROPOSAL, fee_cap: Amount::new(20) };
     for command in [Command::Authorise(attempt(2, 6)), Command::RaiseFeeCap(raised)] {
-        assert_eq!(again.decide(command).map_err(|refusal| refusal.rule), Err(ErrorCode::TransferState));
+        assert_eq!(
+            again.decide(command).map_err(|refusal| refusal.rule),
+            Err(ErrorCode::TransferState)
+        );
     }
     let settled = given::<Transfer>(life(6)).when(Command::Settle).then([Settled {}.into()]);
     assert_eq!(settled, Transfer::Closed(ClosedTransfer::Confirmed));

@@ -3,7 +3,7 @@
 //! when it is certain that they existed.
 
 use super::{
-    CountedFor, KEEP_S, CountedRequest, Tally, Usage,
+    CountedFor, CountedRequest, KEEP_S, Tally, Usage,
     hours::{first_hour, hour_of, window_start},
 };
 use crate::{Asset, Timestamp, TransferId};
@@ -39,7 +39,13 @@ pub struct SeenAt {
 impl LateRequests {
     /// Adds a request that was just counted. Ignores one that wasn't. Forgets those that no window
     /// needs at `now`.
-    pub fn note(&mut self, usage: &Usage, requested: CountedRequest, sight: SeenAt, now: Timestamp) {
+    pub fn note(
+        &mut self,
+        usage: &Usage,
+        requested: CountedRequest,
+        sight: SeenAt,
+        now: Timestamp,
+    ) {
         let SeenAt { position, dated, from } = sight;
         while let Some(first) = self.all.first_entry() {
             if first.get().from.plus_seconds(KEEP_S) >= now {

@@ -37,7 +37,11 @@ fn day(usage: &Usage, late: &LateRequests, n: u128, seconds: u64) -> u64 {
 #[test]
 fn late_requests_count_in_the_window_in_which_they_arrived() {
     let (usage, late) = three();
-    assert_eq!(day(&usage, &LateRequests::default(), 3, 180_000), 0, "by the dates they are a day apart");
+    assert_eq!(
+        day(&usage, &LateRequests::default(), 3, 180_000),
+        0,
+        "by the dates they are a day apart"
+    );
     assert_eq!(late.from(TransferId(id(3))), Some(at(200_000)));
     assert_eq!(day(&usage, &late, 3, 200_000), 2);
     assert_eq!(day(&usage, &late, 2, 200_000), 1, "never what followed it");

@@ -195,8 +195,9 @@ impl Naive {
         window_s: u64,
         nth: usize,
     ) -> BTreeMap<Asset, Tally> {
-        let mine =
-            |r: &CountedRequest| *group == CountedFor::All || *group == CountedFor::Wallet(r.wallet);
+        let mine = |r: &CountedRequest| {
+            *group == CountedFor::All || *group == CountedFor::Wallet(r.wallet)
+        };
         let own =
             self.all.get(nth).filter(|(request, _)| !self.over.contains(&nth) && mine(request));
         let own_hour = own.map(|(request, _)| hour_of(request.time));

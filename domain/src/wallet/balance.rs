@@ -11,7 +11,7 @@ use super::{
     },
     funds::SpentFunds,
 };
-use crate::{AddressPath, Amount, Asset, DepositId, Refusal, ErrorCode, AssetAmounts, TransferId};
+use crate::{AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId};
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
@@ -306,7 +306,8 @@ impl Balance {
             return ErrorCode::WalletReserved.refuse(format!("the next account nonce is {next}"));
         }
         if reserved.account_nonce == Some(u64::MAX) {
-            return ErrorCode::WalletReserved.refuse("no transaction can have this nonce (EIP-2681)");
+            return ErrorCode::WalletReserved
+                .refuse("no transaction can have this nonce (EIP-2681)");
         }
         for (asset, sum) in &reserved.sums {
             let free = self.at(wanted.payer(*asset)).balance_in(*asset).free();

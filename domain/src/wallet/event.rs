@@ -5,9 +5,9 @@
 
 use super::{funds::SpentFunds, tier::Tier};
 use crate::{
-    AccountId, Address, AddressPath, Amount, Asset, DepositId, KeyId, Network, PersonId,
-    ProposalId, AssetAmounts, TextError, TransferId, Txid, WalletId, account::JournalEntry, event::events,
-    text::as_text,
+    AccountId, Address, AddressPath, Amount, Asset, AssetAmounts, DepositId, KeyId, Network,
+    PersonId, ProposalId, TextError, TransferId, Txid, WalletId, account::JournalEntry,
+    event::events, text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};

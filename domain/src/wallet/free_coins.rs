@@ -1,7 +1,7 @@
 //! The UTXOs that a wallet can spend, by outpoint and by what they have of each asset. There can be a
 //! million, so nobody searches, sorts or adds up all of them for one payment.
 
-use super::{Utxo, OutPoint};
+use super::{OutPoint, Utxo};
 use crate::{Amount, Asset, Refusal, Txid, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
@@ -209,7 +209,7 @@ impl<'de> Deserialize<'de> for FreeCoins {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AccountId, AddressPath, Intent, Network, AssetAmounts, TransferId, WalletId};
+    use crate::{AccountId, AddressPath, AssetAmounts, Intent, Network, TransferId, WalletId};
     use uuid::Uuid;
 
     fn coin(units: u128) -> Utxo {

@@ -4,13 +4,13 @@
 use super::{
     balance::{Balance, Reservation},
     event::{
-        BalanceReleased, BalanceSpent, Utxo, OutPoint, ReservationRestored, UtxoAdded, UtxoRemoved,
+        BalanceReleased, BalanceSpent, OutPoint, ReservationRestored, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
     },
     free_coins::FreeCoins,
 };
 use crate::{
-    Address, Amount, Asset, FundsModel, Refusal, ErrorCode, Spends, AssetAmounts, TransferId, Txid,
+    Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
     transfer::TransferRequest,
 };
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,9 @@ impl Funds {
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
-            Self::Coins(_) => ErrorCode::WalletState.refuse("this wallet's network has no accounts"),
+            Self::Coins(_) => {
+                ErrorCode::WalletState.refuse("this wallet's network has no accounts")
+            }
         }
     }
 
@@ -211,7 +213,9 @@ impl Funds {
                 let reservation = coins.reserved.get(&transfer)?;
                 Some(SpentFunds::Utxos(reservation.values().cloned().collect()))
             }
-            Self::Balance(balance) => balance.reserved.get(&transfer).cloned().map(SpentFunds::Nonce),
+            Self::Balance(balance) => {
+                balance.reserved.get(&transfer).cloned().map(SpentFunds::Nonce)
+            }
         }
     }
 

@@ -14,12 +14,13 @@ pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
 pub use free_coins::FreeCoins;
 pub(crate) use funds::tokens_in;
-pub use funds::{UtxoSet, Funds, SingleUse, SpentFunds};
+pub use funds::{Funds, SingleUse, SpentFunds, UtxoSet};
 pub use tier::{ParticipantCounts, Tier};
 
 use crate::{
-    AccountId, Address, AddressPath, Aggregate, Amount, Asset, Branch, Corrupt, FundsModel, Intent,
-    KeyId, Network, Refusal, ErrorCode, AssetAmounts, Timestamp, Tokens, TransferId, WalletId, max_move_cost,
+    AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
+    ErrorCode, FundsModel, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId,
+    WalletId, max_move_cost,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,12 +101,15 @@ impl Wallet {
 
     /// Refuses if there is no such wallet.
     pub fn active(&self) -> Result<&ActiveWallet, Refusal> {
-        self.0.as_ref().ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
+        self.0
+            .as_ref()
+            .ok_or_else(|| Refusal::new(ErrorCode::WalletState, "there is no such wallet"))
     }
 
     /// Notes that a transfer brings gas to this address, if it does, so that no other one does for the same deposit.
     pub(crate) fn note_gas(&mut self, transfer: TransferId, to: &Address) {
-        let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0 else {
+        let Some(ActiveWallet { addresses, funds: Funds::Balance(balance), .. }) = &mut self.0
+        else {
             return;
         };
         if let Some(derived) = addresses.get(to) {
@@ -134,7 +138,10 @@ impl ActiveWallet {
     /// Refuses if no quorum has approved a rotation.
     pub fn rotation(&self) -> Result<&RotationApproved, Refusal> {
         self.rotation.as_ref().ok_or_else(|| {
-            Refusal::new(ErrorCode::InternalMove, "no quorum has agreed that this wallet is rotated")
+            Refusal::new(
+                ErrorCode::InternalMove,
+                "no quorum has agreed that this wallet is rotated",
+            )
         })
     }
 
@@ -247,7 +254,9 @@ impl Aggregate for Wallet {
     fn decide(&self, command: Command) -> Result<Vec<WalletEvent>, Refusal> {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
-            Command::Create(_) => ErrorCode::IdTaken.refuse("there is a wallet with this id already"),
+            Command::Create(_) => {
+                ErrorCode::IdTaken.refuse("there is a wallet with this id already")
+            }
             Command::Derive(derived) => self.active()?.derive(derived),
             Command::AddCoin(coin) => self.active()?.funds.coins()?.add(coin),
             Command::RemoveCoin(outpoint) => Ok(self.active()?.funds.coins()?.remove(outpoint)),

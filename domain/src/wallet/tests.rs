@@ -122,7 +122,9 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
     let clients = FundsReceived { path: AddressPath::deposit(1), ..of_asset(ETH, 50) };
     let history = balance([received(100), clients.into(), nonce(1, 0, 40).into()]);
     let ask = Command::ReserveNonce;
-    given::<Wallet>(history.clone()).when(ask(elsewhere(2, 0, 51))).then_refused(ErrorCode::WalletFunds);
+    given::<Wallet>(history.clone())
+        .when(ask(elsewhere(2, 0, 51)))
+        .then_refused(ErrorCode::WalletFunds);
     given::<Wallet>(history.clone())
         .when(ask(elsewhere(2, 1, 50)))
         .then_refused(ErrorCode::WalletReserved);
@@ -136,7 +138,9 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
 
 #[test]
 fn a_wallet_has_utxos_or_a_balance_depending_on_its_network() {
-    given::<Wallet>(balance([])).when(Command::AddCoin(coin(1))).then_refused(ErrorCode::WalletState);
+    given::<Wallet>(balance([]))
+        .when(Command::AddCoin(coin(1)))
+        .then_refused(ErrorCode::WalletState);
     given::<Wallet>(coins([]))
         .when(Command::ReserveNonce(nonce(1, 0, 1)))
         .then_refused(ErrorCode::WalletState);
@@ -162,7 +166,9 @@ fn a_utxo_is_reserved_once() {
     given::<Wallet>(history.clone()).when(ask(1, &[1])).then_nothing();
     given::<Wallet>(history.clone()).when(ask(2, &[2])).then([reserve(2, &[2]).into()]);
     for (n, wrong) in [(1, &[2][..]), (2, &[1]), (2, &[]), (2, &[2, 2]), (2, &[2, 1]), (2, &[9])] {
-        given::<Wallet>(history.clone()).when(ask(n, wrong)).then_refused(ErrorCode::WalletReserved);
+        given::<Wallet>(history.clone())
+            .when(ask(n, wrong))
+            .then_refused(ErrorCode::WalletReserved);
     }
     given::<Wallet>(history).cannot_be_followed_by(reserve(2, &[1]));
 }
@@ -329,7 +335,8 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
         .then([reserved.into()]);
     let free = |wallet: &Wallet| {
         let balance = wallet.active().expect("open").funds.balance().expect("a balance").clone();
-        [balance.balance_in(sol), balance.at(client).balance_in(usdc)].map(|balance| balance.free().units())
+        [balance.balance_in(sol), balance.at(client).balance_in(usdc)]
+            .map(|balance| balance.free().units())
     };
     assert_eq!(free(&wallet), [70, 0]);
     let spent = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(20))]);
@@ -344,7 +351,8 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
 #[test]
 fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let usdc: Asset = "ethereum-dev/usdc".parse().expect("an asset");
-    let both = |token, fee| AssetAmounts::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
+    let both =
+        |token, fee| AssetAmounts::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
     let reserve = |sums| BalanceReserved { sums, ..nonce(1, 0, 0) };
     let history = balance([received(100), of_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {

@@ -2,7 +2,7 @@
 //! colder tier than these participants allow is refused.
 
 use crate::{
-    KeyId, Refusal, ErrorCode, SignerId, State,
+    ErrorCode, KeyId, Refusal, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, Ceremony, Key, KeyRequest},
     text::named_enum,
@@ -133,7 +133,8 @@ impl State {
             Key::Unknown | Key::Failed => return u16::MAX,
         };
         // The overlap doesn't depend on which signers are hot.
-        let holders = ParticipantCounts::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
+        let holders =
+            ParticipantCounts::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
         u16::try_from(holders.overlap(charter.witnesses())).unwrap_or(u16::MAX)
     }
 }

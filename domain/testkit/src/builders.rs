@@ -13,7 +13,7 @@ use strongroom_domain::{
     signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
     transfer::Abstention,
-    wallet::{Funds, ActiveWallet},
+    wallet::{ActiveWallet, Funds},
 };
 
 /// The ID of an initialized log.

@@ -8,10 +8,10 @@ use crate::{builders, names::*};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, DepositId, Digest, Intent, KeyId,
     Network, SignerId, Txid, WalletId,
-    deposit::{BlockRef, DepositSeen, DepositOrigin},
+    deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{CeremonyPlan, Protocol, RoundPublished},
     transfer::{self, AttemptAuthorised, AttemptSigned},
-    wallet::{AddressDerived, Utxo, OutPoint},
+    wallet::{AddressDerived, OutPoint, Utxo},
 };
 
 pub fn frost_plan() -> CeremonyPlan {

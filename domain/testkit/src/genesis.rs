@@ -9,12 +9,13 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
     approval_key::ApprovalKey,
     charter::{
-        CharterText, Enrolment, Founded, FoundingSignature, Governance, SignerConnectivity, ML_DSA_44_KEY_BYTES,
-        NEWEST_EDITION, OutsideWitness, Person, Role, WitnessAlgorithm, Witnessing,
+        CharterText, Enrolment, Founded, FoundingSignature, Governance, ML_DSA_44_KEY_BYTES,
+        NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity, WitnessAlgorithm,
+        Witnessing,
     },
     policy::{
-        Approvals, RuleEffect, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, Scope,
-        Step, Tiers,
+        Approvals, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, RuleEffect,
+        Scope, Step, Tiers,
     },
     statement,
 };

@@ -10,7 +10,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     key::Halted,
     policy::{
-        Allowlist, Approvals, Delay, RuleEffect, FeeCap, Policy, PolicyRule, PriceSource, Scope,
+        Allowlist, Approvals, Delay, FeeCap, Policy, PolicyRule, PriceSource, RuleEffect, Scope,
         Threshold,
     },
     price::{Quote, Quoted},

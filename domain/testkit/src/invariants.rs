@@ -3,10 +3,10 @@
 use crate::TestLedger;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Amount, Event, Stream, AssetAmounts,
+    Amount, AssetAmounts, Event, Stream,
     account::{AccountEvent, LedgerAccount},
     proposal::{Opened, Subject},
-    wallet::{ChainAccount, Funds, ActiveWallet, Reservation, WalletEvent},
+    wallet::{ActiveWallet, ChainAccount, Funds, Reservation, WalletEvent},
 };
 
 impl TestLedger {

@@ -3,7 +3,8 @@
 use crate::{builders, genesis::genesis_command};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Event, Head, PersonId, ProposalId, RecordedEntry, Refusal, ErrorCode, State, Stream, Timestamp,
+    Command, ErrorCode, Event, Head, PersonId, ProposalId, RecordedEntry, Refusal, State, Stream,
+    Timestamp,
     account::LedgerAccount,
     audit::{VerifiedState, Violation},
     charter::CharterText,
@@ -144,7 +145,8 @@ impl TestLedger {
                 self.apply(encode_entry(self.state.head, self.now, self.actor, payload));
             } else {
                 let head = self.force_payload(payload);
-                let recorded = RecordedEntry { head, time: self.now, command, events: events.clone() };
+                let recorded =
+                    RecordedEntry { head, time: self.now, command, events: events.clone() };
                 self.state.evolve(&recorded).unwrap();
                 self.history.push(recorded);
             }

@@ -7,7 +7,8 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use std::time::SystemTime;
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, PersonId,
-    ProposalId, SignerId, Timestamp, TransferId, WalletId, approval_key::VoteEvidence, policy::Label,
+    ProposalId, SignerId, Timestamp, TransferId, WalletId, approval_key::VoteEvidence,
+    policy::Label,
 };
 use uuid::Uuid;
 

@@ -10,7 +10,7 @@ use strongroom_domain::{
     charter::{CharterText, LogResumed, Resumption},
     deposit::DepositSeen,
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
-    policy::{Approvals, RuleEffect, FeeCap, Policy},
+    policy::{Approvals, FeeCap, Policy, RuleEffect},
     wallet::Tier,
 };
 

@@ -72,7 +72,8 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     );
     let mut other = attempt;
     other.fee = Amount::new(1_001);
-    ledger.refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::FeeCap);
+    ledger
+        .refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::FeeCap);
 }
 
 #[test]
@@ -226,8 +227,7 @@ fn a_failed_transfer_gives_everything_back() {
     ledger.start_signing(3, ETH_WALLET, 1_000);
     ledger.execute(ledger.fail(3)).unwrap();
     ledger.start_signing(4, ETH_WALLET, 1_000);
-    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
-    else {
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds else {
         unreachable!()
     };
     assert_eq!(balance.reserved[&transfer(4)].account_nonce, Some(0));
@@ -256,8 +256,7 @@ fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     assert_eq!(status(&ledger, 1), "failed");
     let claim = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
     assert_eq!((claim.total.units(), claim.pending().units()), (1_799_700, 0));
-    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
-    else {
+    let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds else {
         unreachable!()
     };
     assert_eq!((balance.balance_in(ETH).amount.units(), balance.lowest_nonce()), (1_799_700, 1));

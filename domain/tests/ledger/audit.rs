@@ -55,7 +55,10 @@ fn change_comes_from_the_transfers_own_transaction() {
     foreign[0].outpoint.txid = "7".repeat(64).into();
     for change in [foreign, [change.clone(), change].concat()] {
         let confirmed = confirmed.clone();
-        ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::WalletState);
+        ledger.refused(
+            Command::ConfirmTransfer { transfer, confirmed, change },
+            ErrorCode::WalletState,
+        );
     }
     ledger.execute(confirm).unwrap();
 }

@@ -5,7 +5,7 @@
 use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, PersonId, ProposalId, ErrorCode, SignerId, Timestamp,
+    Bytes, Command, ErrorCode, PersonId, ProposalId, SignerId, Timestamp,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
     statement,
 };

@@ -8,7 +8,7 @@ use crate::{
     stuck::{abandon, authorise_return, cancelled, change, pay, sign, transaction_id, undo},
 };
 use strongroom_domain::{
-    Amount, Command, Event, FreezeId, Intent, ProposalId, ErrorCode, Spends, Stream,
+    Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
     account::LedgerAccount,
     freeze::{self, FreezeScope},
     missing_observers,
@@ -253,9 +253,11 @@ fn signers_check_each_member_and_name_the_bad_one() {
     policy.version += 1;
     policy.destinations.pop();
     unlisted.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    for (ledger, rule) in
-        [(&frozen, ErrorCode::Frozen), (&expired, ErrorCode::SignerExpired), (&unlisted, ErrorCode::SignerPolicy)]
-    {
+    for (ledger, rule) in [
+        (&frozen, ErrorCode::Frozen),
+        (&expired, ErrorCode::SignerExpired),
+        (&unlisted, ErrorCode::SignerPolicy),
+    ] {
         let refusal = ledger.authorised(BATCH, 1).unwrap_err();
         assert_eq!(refusal.rule, rule, "{refusal}");
         assert!(refusal.reason.contains(&transfer(1).to_string()), "{refusal}");

@@ -14,8 +14,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Command, Digest, Event, FreezeId, ProposalId, RecordedEntry,
-    ErrorCode, Stream,
+    AccountId, Amount, Asset, ClientId, Command, Digest, ErrorCode, Event, FreezeId, ProposalId,
+    RecordedEntry, Stream,
     account::LedgerAccount,
     decide,
     freeze::{self, FreezeScope},

@@ -11,7 +11,7 @@ use crate::{
     tokens::{self, usdc},
 };
 use strongroom_domain::{
-    AccountId, Amount, Command, FreezeId, Intent, ProposalId, ErrorCode, allowance_move,
+    AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_move,
     call::{Call, Function},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
@@ -262,7 +262,10 @@ fn a_request_must_fit_its_function() {
         (Intent { amount: Amount::new(5), ..block }, "must be 0"),
     ] {
         let refusal = ledger.execute(request(&ledger, 1, intent)).unwrap_err();
-        assert!(refusal.rule == ErrorCode::CallInvalid && refusal.reason.contains(advice), "{refusal}");
+        assert!(
+            refusal.rule == ErrorCode::CallInvalid && refusal.reason.contains(advice),
+            "{refusal}"
+        );
     }
 }
 

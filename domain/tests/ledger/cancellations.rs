@@ -15,7 +15,7 @@ use crate::{
     },
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Branch, Command, KeyId, Network, ErrorCode, Spends, WalletId,
+    AccountId, AddressPath, Branch, Command, ErrorCode, KeyId, Network, Spends, WalletId,
     deposit::DepositSeen,
     key::CeremonyPlan,
     observation::ChainFact,

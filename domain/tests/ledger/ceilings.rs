@@ -15,15 +15,15 @@ use crate::{
     tokens::{admit, usdc},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, Command, Intent, KeyId, ProposalId, ErrorCode, Spends,
+    AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
     ceiling_of,
     charter::{Enrolment, SignerConnectivity},
     clearance::ScreeningCheck,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol, Quarantined},
-    policy::{Cleared, RuleEffect, PolicyRule, Scope, Upkeep, WalletCeiling},
+    policy::{Cleared, PolicyRule, RuleEffect, Scope, Upkeep, WalletCeiling},
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
-    wallet::{AddressDerived, Utxo, Tier},
+    wallet::{AddressDerived, Tier, Utxo},
 };
 use uuid::Uuid;
 
@@ -89,8 +89,13 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequest
     let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
     let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
-    let internal =
-        InternalTransfer { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
+    let internal = InternalTransfer {
+        from: AddressPath::OWN,
+        to: WALLET,
+        rotation: None,
+        utxos: coins,
+        allows: None,
+    };
     MoveRequested { intent, internal }
 }
 
@@ -158,8 +163,10 @@ fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
     ledger.execute(Command::RequestMove(excess(&ledger, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
-    let second =
-        MoveRequested { internal: InternalTransfer { utxos: last, ..whole.internal.clone() }, ..whole };
+    let second = MoveRequested {
+        internal: InternalTransfer { utxos: last, ..whole.internal.clone() },
+        ..whole
+    };
     ledger.refused(Command::RequestMove(second), ErrorCode::InternalMove);
 }
 

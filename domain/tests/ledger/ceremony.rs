@@ -4,7 +4,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Bytes, Command, Network, ProposalId, ErrorCode, SignerId,
+    Bytes, Command, ErrorCode, Network, ProposalId, SignerId,
     key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
     statement::Answer,
     wallet::Tier,
@@ -62,8 +62,10 @@ fn a_ceremony_needs_signers_of_the_charter() {
 fn a_plan_is_one_that_its_protocol_can_carry_out() {
     let mut ledger = TestLedger::founded();
     for threshold in [0, 1, 4] {
-        ledger
-            .refused(ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }), ErrorCode::CeremonyPlan);
+        ledger.refused(
+            ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }),
+            ErrorCode::CeremonyPlan,
+        );
     }
     let twice = vec![signer(1), signer(1)];
     ledger.refused(
@@ -71,7 +73,8 @@ fn a_plan_is_one_that_its_protocol_can_carry_out() {
         ErrorCode::CeremonyPlan,
     );
     let protocol = Protocol::Pkcs11Secp256k1;
-    ledger.refused(ask(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
+    ledger
+        .refused(ask(&ledger, CeremonyPlan { protocol, ..frost_plan() }), ErrorCode::CeremonyPlan);
 }
 
 #[test]

@@ -8,10 +8,10 @@
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ProposalId, Refusal, ErrorCode, SignerId,
+    Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId,
     charter::{Enrolment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
-    policy::{Compromise, RuleEffect, OnCompromise, PolicyRule, Scope},
+    policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
     statement,
@@ -419,7 +419,8 @@ fn a_change_has_limited_rounds_and_tries() {
 fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut ledger = everything();
     let reason = || "so I say".to_owned();
-    ledger.refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
+    ledger
+        .refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 4), ErrorCode::KeyState);
     let quarantined = Quarantined { person: MAKER, reason: reason() };
     let signer = signer(1);

@@ -3,9 +3,9 @@
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
-    Bytes, Command, PersonId, ErrorCode,
+    Bytes, Command, ErrorCode, PersonId,
     approval_key::ApprovalKey,
-    charter::{CharterInForce, CharterText, Founded, SignerConnectivity, OutsideWitness, Role},
+    charter::{CharterInForce, CharterText, Founded, OutsideWitness, Role, SignerConnectivity},
     statement,
 };
 

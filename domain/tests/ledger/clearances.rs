@@ -14,12 +14,14 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    ClientId, Command, DepositId, Digest, Event, PersonId, ErrorCode, Timestamp,
+    ClientId, Command, DepositId, Digest, ErrorCode, Event, PersonId, Timestamp,
     approval_key::ApprovalKey,
-    charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
-    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, ScreeningVerdict},
+    charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
+    clearance::{
+        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
     deposit::Deposit,
-    policy::{Cleared, RuleEffect, PolicyRule, Scope},
+    policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedClearance, Subject},
     statement::{self, Answer},
     transfer::Transfer,
@@ -81,7 +83,10 @@ pub(crate) fn signed_by_server(
 pub(crate) fn sign_answer(ledger: &TestLedger, answered: Answered) -> Answered {
     let ScreeningAuthor::Server { until, signed } = &answered.author else { unreachable!() };
     let signature = sign(&key_of(SERVER.0), &statement::clearance(&ledger.state, LOG, &answered));
-    let author = ScreeningAuthor::Server { until: *until, signed: ServiceAccountSignature { signature, ..signed.clone() } };
+    let author = ScreeningAuthor::Server {
+        until: *until,
+        signed: ServiceAccountSignature { signature, ..signed.clone() },
+    };
     Answered { author, ..answered }
 }
 
@@ -251,21 +256,40 @@ fn only_the_compliance_server_answers_open_checks() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let right = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear);
     let ScreeningAuthor::Server { until, signed } = right.author.clone() else { unreachable!() };
-    let signed_as =
-        |until, signed| Answered { author: ScreeningAuthor::Server { until, signed }, ..right.clone() };
+    let signed_as = |until, signed| Answered {
+        author: ScreeningAuthor::Server { until, signed },
+        ..right.clone()
+    };
     for (wrong, rule) in [
-        (Answered { check: ScreeningCheck::Ownership, ..right.clone() }, ErrorCode::ClearanceInvalid),
+        (
+            Answered { check: ScreeningCheck::Ownership, ..right.clone() },
+            ErrorCode::ClearanceInvalid,
+        ),
         (Answered { about: about(2), ..right.clone() }, ErrorCode::ClearanceInvalid),
         (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ClearanceInvalid),
         (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ClearanceInvalid),
-        (signed_as(until, ServiceAccountSignature { machine: COM, ..signed }), ErrorCode::RoleMissing),
-        (signed_by_server(&ledger, ledger.now, about(2), ScreeningVerdict::Clear), ErrorCode::ClearanceInvalid),
         (
-            signed_by_server(&ledger, ledger.now.plus_seconds(HOUR), about(1), ScreeningVerdict::Clear),
+            signed_as(until, ServiceAccountSignature { machine: COM, ..signed }),
+            ErrorCode::RoleMissing,
+        ),
+        (
+            signed_by_server(&ledger, ledger.now, about(2), ScreeningVerdict::Clear),
             ErrorCode::ClearanceInvalid,
         ),
         (
-            Answered { author: ScreeningAuthor::Officers { proposal: proposal_id(1) }, ..right.clone() },
+            signed_by_server(
+                &ledger,
+                ledger.now.plus_seconds(HOUR),
+                about(1),
+                ScreeningVerdict::Clear,
+            ),
+            ErrorCode::ClearanceInvalid,
+        ),
+        (
+            Answered {
+                author: ScreeningAuthor::Officers { proposal: proposal_id(1) },
+                ..right.clone()
+            },
             ErrorCode::ClearanceInvalid,
         ),
     ] {
@@ -280,8 +304,12 @@ fn only_the_compliance_server_answers_open_checks() {
 fn the_compliance_server_and_its_officers_sign_whole_texts() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let waiting =
-        signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Counterparty));
+    let waiting = signed_by_server(
+        &ledger,
+        ledger.now,
+        about(1),
+        ScreeningVerdict::Waiting(Party::Counterparty),
+    );
     let record = Some(Digest([6; 32]));
     let text = statement::clearance(&ledger.state, LOG, &Answered { record, ..waiting });
     same_text("clearance.v1.txt", &text);
@@ -302,7 +330,12 @@ fn by_hand(ledger: &TestLedger, n: u128, about: ScreeningSubject) -> Command {
     ask_officers(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
-pub(crate) fn ask_officers(ledger: &TestLedger, n: u128, about: ScreeningSubject, check: ScreeningCheck) -> Command {
+pub(crate) fn ask_officers(
+    ledger: &TestLedger,
+    n: u128,
+    about: ScreeningSubject,
+    check: ScreeningCheck,
+) -> Command {
     ask_by_compliance(ledger, n, ProposedClearance { about, check, record: Digest([6; 32]) }.into())
 }
 
@@ -349,14 +382,18 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     let by_maker = Command::Propose { proposal, subject, maker: ANN, expires_at };
     ledger.refused(by_maker, ErrorCode::RoleMissing);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    ledger.refused(ledger.answer(proposal_id(1), ANN, Answer::Approve), ErrorCode::ApproverNotInGroup);
+    ledger.refused(
+        ledger.answer(proposal_id(1), ANN, Answer::Approve),
+        ErrorCode::ApproverNotInGroup,
+    );
     ledger.approve(proposal_id(1), &[BEN]);
     ledger.refused(clear(1), ErrorCode::ClearanceMissing);
     ledger.approve(proposal_id(1), &[CAT]);
     ledger.execute(clear(1)).unwrap();
     // A service that works again can't take this back, but it can refuse.
     ledger.wait(1);
-    let waiting = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
+    let waiting =
+        signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
     ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ClearanceInvalid);
     answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
 }
@@ -373,7 +410,8 @@ fn a_clear_address_counts_for_its_own_client_only() {
     let mut ledger = book_with_travel_rule();
     let network = LTC.network();
     let address = address("rltc1qexchange");
-    let about_address = |client| ScreeningSubject::Address { network, address: address.clone(), client };
+    let about_address =
+        |client| ScreeningSubject::Address { network, address: address.clone(), client };
     answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(clear(1), ErrorCode::ClearanceMissing);
@@ -453,7 +491,8 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_clearance() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
+    let demand =
+        RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
     policy.rules.push(PolicyRule { scope, ..rule("travel-rule", demand) });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();

@@ -17,11 +17,11 @@ use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
     charter::ServiceAccountSignature,
     checks_of,
-    clearance::{ScreeningSubject, ScreeningCheck},
-    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet, Clients, MAX_CLIENTS},
+    clearance::{ScreeningCheck, ScreeningSubject},
+    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet, Clients, MAX_CLIENTS},
     policy::{
-        Approvals, Cleared, ClientRules, ComplianceRules, RuleEffect, KeepYears, LimitPer, ListRules,
-        PolicyRule, Scope, ScreeningOutcome, Velocity, VelocityLimit,
+        Approvals, Cleared, ClientRules, ComplianceRules, KeepYears, LimitPer, ListRules,
+        PolicyRule, RuleEffect, Scope, ScreeningOutcome, Velocity, VelocityLimit,
     },
     proposal::SetClientStatus,
     statement::{self, Answer},
@@ -61,7 +61,13 @@ fn by_officer(status: ClientStatus) -> Command {
 }
 
 fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
-    let author = |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine: SERVER, at: ledger.now, signature });
+    let author = |signature| {
+        ClientStatusAuthor::Server(ServiceAccountSignature {
+            machine: SERVER,
+            at: ledger.now,
+            signature,
+        })
+    };
     let set =
         ClientStatusSet { client: CLIENT, status, record: None, author: author(no_signature()) };
     let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
@@ -116,7 +122,11 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
     bookings::refused(&mut ledger, &sale("b", 1_000), ErrorCode::ReviewOverdue);
     let since = ledger.now;
     set(&mut ledger, 3, ClientStatus::Closed { since });
-    bookings::refused(&mut ledger, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), ErrorCode::ClientInactive);
+    bookings::refused(
+        &mut ledger,
+        &between("b", BUYER_LTC, LTC_ACCOUNT, 1),
+        ErrorCode::ClientInactive,
+    );
 }
 
 #[test]
@@ -225,7 +235,10 @@ fn a_lower_class_of_clients_never_allows_more() {
         PolicyRule { id: label("of-a-class"), scope, demand }
     };
     for (rule, is_valid) in [
-        (of_class("basic", RuleEffect::Approvals(Approvals { require: quorum(1, "treasury") })), true),
+        (
+            of_class("basic", RuleEffect::Approvals(Approvals { require: quorum(1, "treasury") })),
+            true,
+        ),
         (
             of_class(
                 "professional",
@@ -252,7 +265,8 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
-    let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
+    let demand =
+        RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
     policy.rules.push(PolicyRule { id: label("travel-rule"), scope, demand });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);

@@ -8,7 +8,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, KeyId, Network, ProposalId, ErrorCode, SignerId, Spends,
+    Amount, Branch, Bytes, Command, ErrorCode, KeyId, Network, ProposalId, SignerId, Spends,
     key::{CeremonyPlan, CosignerProven, Protocol},
     proposal::Abandon,
     transfer::{

@@ -5,8 +5,8 @@ use crate::{
     signer_programs::reach,
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, Network,
-    ProposalId, ErrorCode, State, Stream, Token,
+    AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, ErrorCode,
+    Network, ProposalId, State, Stream, Token,
     account::ActiveAccount,
     clearance::ScreeningSubject,
     clearance_status, decide,
@@ -71,7 +71,10 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
     derived.account = None;
     ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, rule);
     derived.account = Some(ETH_ACCOUNT);
-    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, ErrorCode::AccountState);
+    ledger.refused(
+        Command::DeriveAddress { wallet, derived: derived.clone() },
+        ErrorCode::AccountState,
+    );
     derived.account = Some(AccountId(Uuid::from_u128(0x2f)));
     ledger.refused(Command::DeriveAddress { wallet, derived }, ErrorCode::AccountState);
 }
@@ -277,7 +280,8 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
             sample: None,
         });
     });
-    let clearing = |state: &State| clearance_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
+    let clearing =
+        |state: &State| clearance_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
     assert!(
         matches!(clearing(&state), ClearanceStatus::Waits(_)),
         "nobody knows who sent the token"

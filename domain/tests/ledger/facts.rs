@@ -8,8 +8,8 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, DifferenceId, Network, PersonId, ErrorCode,
-    deposit::{DepositSeen, DepositOrigin},
+    Amount, Command, DepositId, DifferenceId, ErrorCode, Network, PersonId,
+    deposit::{DepositOrigin, DepositSeen},
     price::Quoted,
     proposal::CreditDifference,
     reconciliation::{DifferenceFound, DifferenceResolved},

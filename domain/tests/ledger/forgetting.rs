@@ -5,7 +5,7 @@
 
 use crate::{commands::*, ledger::*, names::*, signer_programs::reach};
 use strongroom_domain::{
-    Command, DepositId, Intent, Network, ProposalId, REMEMBERED_S, ErrorCode, Spends, Timestamp,
+    Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
     TransferId,
     deposit::{BlockRef, DepositSeen},
     statement::Answer,

@@ -11,7 +11,8 @@ use crate::{
 };
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
-    RecordedEntry, audit::VerifiedState, charter::NEWEST_EDITION, policy::EffectKind, proposal::Subject,
+    RecordedEntry, audit::VerifiedState, charter::NEWEST_EDITION, policy::EffectKind,
+    proposal::Subject,
 };
 
 /// Returns the file with the logs that this build writes.
@@ -26,7 +27,8 @@ fn logs_of_this_build() -> String {
         let mut leaves = Vec::new();
         for RecordedEntry { head, time, command, events } in log {
             leaves.push(head.leaf.0);
-            let payload = String::from_utf8(RecordedEntry::payload(&command, &events).unwrap()).unwrap();
+            let payload =
+                String::from_utf8(RecordedEntry::payload(&command, &events).unwrap()).unwrap();
             lines.insert(leaves.clone(), format!("{} {time} {payload}\n", head.position.get()));
         }
     }

@@ -5,10 +5,10 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Bytes, Command, Digest, Event, PersonId, ProposalId, ErrorCode,
+    Amount, Bytes, Command, Digest, ErrorCode, Event, PersonId, ProposalId,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    charter::{Governance, ServiceAccount, OutsideWitness, PeopleChange, Person, Role, Witnessing},
+    charter::{Governance, OutsideWitness, PeopleChange, Person, Role, ServiceAccount, Witnessing},
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
     statement::Answer,
@@ -273,7 +273,8 @@ fn a_machine_can_request_but_never_approve() {
         refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::CharterInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
-        let machine = ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
+        let machine =
+            ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
         refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::CharterInvalid);
     }
     change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
@@ -352,12 +353,20 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
     );
     refused(&ledger, add(OLA, passkey(1)), ErrorCode::CharterInvalid);
     refused(&ledger, add(EVA, passkey(1)), ErrorCode::PeopleChange);
-    refused(&ledger, PeopleChange::RemoveKey { person: CAT, key: point(1) }, ErrorCode::PeopleChange);
+    refused(
+        &ledger,
+        PeopleChange::RemoveKey { person: CAT, key: point(1) },
+        ErrorCode::PeopleChange,
+    );
     let mut grouped = person(EVA, &[Role::Viewer], &["treasury"]);
     refused(&ledger, PeopleChange::Enrol(grouped.clone()), ErrorCode::CharterInvalid);
     grouped.roles.clear();
     refused(&ledger, PeopleChange::Enrol(grouped), ErrorCode::CharterInvalid);
-    refused(&ledger, PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])), ErrorCode::PeopleChange);
+    refused(
+        &ledger,
+        PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])),
+        ErrorCode::PeopleChange,
+    );
     refused(&ledger, PeopleChange::Remove { person: EVA }, ErrorCode::PeopleChange);
 }
 
@@ -420,7 +429,11 @@ fn people_who_leave_do_not_count_any_more() {
     let key = public(&key_of(CAT.0));
     change(&mut ledger, 3, PeopleChange::RemoveKey { person: CAT, key });
     let refusal = ledger.authorised(1, 1).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::SignerQuorum, "with a key that is Cat's no more: {refusal}");
+    assert_eq!(
+        refusal.rule,
+        ErrorCode::SignerQuorum,
+        "with a key that is Cat's no more: {refusal}"
+    );
 }
 
 /// Replaces Cat's key.
@@ -579,7 +592,8 @@ fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
     assert_eq!(charter_in_force(&ledger).policy.version, 2);
     let mut looser = next_policy(&ledger);
     looser.destinations = founding_policy().destinations;
-    ledger.refused(Command::TightenPolicy { policy: looser, person: OLA }, ErrorCode::PolicyTightens);
+    ledger
+        .refused(Command::TightenPolicy { policy: looser, person: OLA }, ErrorCode::PolicyTightens);
 }
 
 fn founding_policy() -> Policy {

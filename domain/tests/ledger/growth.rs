@@ -6,8 +6,8 @@ use crate::{
     signer_programs::reach,
 };
 use strongroom_domain::{
-    AccountId, Branch, ClientId, Command, DepositId, FreezeId, Intent, KeyId, Network, ProposalId,
-    ErrorCode, TransferId,
+    AccountId, Branch, ClientId, Command, DepositId, ErrorCode, FreezeId, Intent, KeyId, Network,
+    ProposalId, TransferId,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
     key::CeremonyPlan,

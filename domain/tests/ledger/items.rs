@@ -11,7 +11,7 @@ use crate::{
     policy::enact,
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, DepositId, Intent, ProposalId, ErrorCode, Token,
+    AccountId, Amount, Asset, Command, DepositId, ErrorCode, Intent, ProposalId, Token,
     deposit::DepositSeen,
     policy::{Approvals, LimitPer, PolicyRule, Scope, Velocity, VelocityLimit},
     proposal::ProveReserves,

@@ -21,16 +21,16 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DifferenceId,
-    Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, ErrorCode, Spends, WalletId,
+    ErrorCode, Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Spends, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
-        Approvals, RuleEffect, Destination, FeeCap, LimitPer, OwnNode, PolicyRule, Scope, Upkeep,
+        Approvals, Destination, FeeCap, LimitPer, OwnNode, PolicyRule, RuleEffect, Scope, Upkeep,
         Velocity, VelocityLimit, WalletCeiling,
     },
     proposal::{CreditDifference, Subject},
     reconciliation::{DifferenceFound, DifferenceKind},
-    transfer::{AttemptAuthorised, Lapsed, InternalTransfer, MoveRequested},
+    transfer::{AttemptAuthorised, InternalTransfer, Lapsed, MoveRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;
@@ -146,7 +146,11 @@ fn rule_the_node(ledger: &mut TestLedger) {
             (
                 "a-day",
                 Scope { networks: [LIGHTNING].into(), ..everything() },
-                RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
+                RuleEffect::Velocity(Velocity {
+                    window_s: 86_400,
+                    per: LimitPer::Wallet,
+                    max: a_day,
+                }),
             ),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
@@ -214,8 +218,13 @@ fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
 /// Opens a channel, or closes one if `to` is a channel.
 fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
-    let internal =
-        InternalTransfer { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = InternalTransfer {
+        from: AddressPath::OWN,
+        to: NODE,
+        rotation: None,
+        utxos: Vec::new(),
+        allows: None,
+    };
     MoveRequested { intent, internal }
 }
 
@@ -536,7 +545,10 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
             intent: Intent { includes_fee: true, ..right.intent.clone() },
             ..right.clone()
         },
-        MoveRequested { internal: InternalTransfer { to: VAULT, ..right.internal.clone() }, ..right.clone() },
+        MoveRequested {
+            internal: InternalTransfer { to: VAULT, ..right.internal.clone() },
+            ..right.clone()
+        },
     ] {
         ledger.refused(Command::RequestMove(wrong), ErrorCode::OwnNode);
     }

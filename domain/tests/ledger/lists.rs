@@ -14,7 +14,7 @@ use crate::{
 use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Digest, ErrorCode, Timestamp,
     charter::ServiceAccountSignature,
-    clearance::{ScreeningSubject, ScreeningCheck, Party},
+    clearance::{Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     deposit::{Deposit, DepositSeen, WithheldOutcome},
     lists::ListRead,
@@ -60,13 +60,20 @@ fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
         removed: [].into(),
         rest: 0,
         after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
-        signed: ServiceAccountSignature { machine: SERVER, at: ledger.now, signature: no_signature() },
+        signed: ServiceAccountSignature {
+            machine: SERVER,
+            at: ledger.now,
+            signature: no_signature(),
+        },
     }
 }
 
 fn signed(read: ListRead) -> Command {
     let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
-    Command::ReadList(ListRead { signed: ServiceAccountSignature { signature, ..read.signed.clone() }, ..read })
+    Command::ReadList(ListRead {
+        signed: ServiceAccountSignature { signature, ..read.signed.clone() },
+        ..read
+    })
 }
 
 /// Adds addresses to the list.
@@ -217,7 +224,8 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ClearanceInvalid);
     let machine = ServiceAccountSignature { machine: COM, ..right.signed.clone() };
-    ledger.refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
+    ledger
+        .refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
 }
 
 /// An entry has limited space.
@@ -251,7 +259,8 @@ fn credit(deposit: DepositId) -> Command {
 
 /// Whom the deposit is waiting for because of the lists.
 fn waits_on(ledger: &TestLedger, deposit: DepositId) -> Option<Party> {
-    match clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap() {
+    match clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap()
+    {
         ClearanceStatus::Waits(waits) => waits.get(&ScreeningCheck::Lists).copied(),
         ClearanceStatus::Clear => None,
         ClearanceStatus::Refused(refusal) => panic!("{refusal}"),
@@ -284,8 +293,12 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     read_list(&mut ledger, &[SENDER]);
     for n in 9..12 {
         let deposit = arrive(&mut ledger, n, Some(&[SENDER]));
-        let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
-        assert_eq!(clearing, Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into())));
+        let clearing =
+            clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
+        assert_eq!(
+            clearing,
+            Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into()))
+        );
     }
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
@@ -299,7 +312,14 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     let deposit = arrive(&mut ledger, 9, Some(&["rltc1qother", SENDER]));
     assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
-    ledger.execute(ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists)).unwrap();
+    ledger
+        .execute(ask_officers(
+            &ledger,
+            1,
+            ScreeningSubject::Deposit(deposit),
+            ScreeningCheck::Lists,
+        ))
+        .unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
     ledger.approve(proposal_id(1), &[CAT]);
@@ -319,7 +339,8 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
-    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ClearanceInvalid);
+    ledger
+        .refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ClearanceInvalid);
 }
 
 /// Officers need the answers to decide about it.
@@ -329,7 +350,8 @@ fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
     demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
     let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
-    let waits = [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::People)];
+    let waits =
+        [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::People)];
     assert_eq!(clearing, Ok(ClearanceStatus::Waits(waits.into())));
 }
 
@@ -338,7 +360,14 @@ fn a_deposit_with_unknown_senders_needs_two_officers() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, None);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
-    ledger.execute(ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists)).unwrap();
+    ledger
+        .execute(ask_officers(
+            &ledger,
+            1,
+            ScreeningSubject::Deposit(deposit),
+            ScreeningCheck::Lists,
+        ))
+        .unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(credit(deposit)).unwrap();
     assert!(is_credited(&ledger, deposit));

@@ -20,12 +20,12 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, Intent,
-    LogId, Network, PersonId, RecordedEntry, ErrorCode, Timestamp, Token,
-    charter::{Governance, ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
+    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
+    Intent, LogId, Network, PersonId, RecordedEntry, Timestamp, Token,
+    charter::{Governance, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     check_deposit_observed,
-    clearance::{ScreeningSubject, Answered, ScreeningCheck, ScreeningVerdict},
-    deposit::{BlockRef, DepositSeen, DepositOrigin, WithheldOutcome},
+    clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
     fact_content,
     key::{CeremonyPlan, Protocol},
     missing_observers,
@@ -115,9 +115,17 @@ fn unsigned(observer: PersonId, at: Timestamp) -> ServiceAccountSignature {
     ServiceAccountSignature { machine: observer, at, signature: no_signature() }
 }
 
-fn sign_facts(ledger: &TestLedger, log: LogId, signed: ServiceAccountSignature, facts: &[ChainFact]) -> Observation {
+fn sign_facts(
+    ledger: &TestLedger,
+    log: LogId,
+    signed: ServiceAccountSignature,
+    facts: &[ChainFact],
+) -> Observation {
     let signature = sign(&key_of(signed.machine.0), &observation_text(ledger, log, &signed, facts));
-    Observation { facts: facts.iter().copied().collect(), signed: ServiceAccountSignature { signature, ..signed } }
+    Observation {
+        facts: facts.iter().copied().collect(),
+        signed: ServiceAccountSignature { signature, ..signed },
+    }
 }
 
 /// Returns an observer's signed statement that its nodes show the same as this book.
@@ -410,7 +418,9 @@ fn must_agree_before_the_next_attempt_on_tron() {
 fn must_agree_before_a_wallet_counts_as_reserves() {
     let mut waiting = waiting_reserve();
     check_removed_observer(waiting.clone());
-    waiting.ledger.refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::ObservationInvalid);
+    waiting
+        .ledger
+        .refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::ObservationInvalid);
     let ledger = check_two_observers(waiting);
     let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());
@@ -614,7 +624,10 @@ fn a_wallet_outside_the_scope_needs_no_observers() {
     let scope = Scope { networks: [LTC.network()].into(), ..Scope::default() };
     let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
     let deposit = see(&mut ledger, ether_deposit());
-    ledger.refused(ask_to_confirm(&ledger, ChainFact::Deposit(deposit)), ErrorCode::ObservationInvalid);
+    ledger.refused(
+        ask_to_confirm(&ledger, ChainFact::Deposit(deposit)),
+        ErrorCode::ObservationInvalid,
+    );
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     waiting_failure(ledger).goes_on();
 }
@@ -830,7 +843,10 @@ fn compliance_cannot_answer_the_check_of_observers() {
     let usual = signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
     let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
     ledger.refused(Command::AnswerCheck(answered), ErrorCode::ClearanceInvalid);
-    ledger.refused(ask_officers(&ledger, OFFICERS_PROPOSAL, about, check), ErrorCode::ClearanceInvalid);
+    ledger.refused(
+        ask_officers(&ledger, OFFICERS_PROPOSAL, about, check),
+        ErrorCode::ClearanceInvalid,
+    );
     let by_server = observation(&ledger, SERVER, &[ChainFact::Deposit(deposit)]);
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }

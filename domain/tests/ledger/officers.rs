@@ -2,7 +2,7 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Event, FreezeId, KeyId, ProposalId, ErrorCode, decide,
+    Command, ErrorCode, Event, FreezeId, KeyId, ProposalId, decide,
     freeze::{self, FreezeEvent, FreezeScope},
     key::Halted,
     proposal::{ReleaseKey, Subject, Unfreeze},

@@ -10,8 +10,8 @@ use crate::{
     policy,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Command, Date, Event, Intent, PersonId, ProposalId, ErrorCode,
-    TransferId,
+    Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, PersonId,
+    ProposalId, TransferId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Answer,
     transfer::{InternalTransfer, MoveRequested},
@@ -159,7 +159,10 @@ fn an_order_cannot_have_another_id() {
     let payout = order(&ledger);
     let a_millisecond_later = TransferId(Uuid::from_u128(payout.transfer.0.as_u128() + (1 << 80)));
     for transfer in [transfer(1), a_millisecond_later] {
-        ledger.refused(request(&ledger, 1, Intent { transfer, ..payout.clone() }), ErrorCode::Reference);
+        ledger.refused(
+            request(&ledger, 1, Intent { transfer, ..payout.clone() }),
+            ErrorCode::Reference,
+        );
     }
 }
 
@@ -196,13 +199,19 @@ fn a_move_between_our_wallets_has_no_reference() {
     let mut ledger = TestLedger::funded();
     let intent = order(&ledger);
     let to = LTC_WALLET;
-    let internal =
-        InternalTransfer { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = InternalTransfer {
+        from: AddressPath::OWN,
+        to,
+        rotation: None,
+        utxos: Vec::new(),
+        allows: None,
+    };
     let requested = MoveRequested { intent: intent.clone(), internal };
     ledger.refused(Command::RequestMove(requested), ErrorCode::Reference);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
-    ledger.refused(Command::RequestRefill { intent, to, proposal, expires_at }, ErrorCode::Reference);
+    ledger
+        .refused(Command::RequestRefill { intent, to, proposal, expires_at }, ErrorCode::Reference);
 }
 
 #[test]

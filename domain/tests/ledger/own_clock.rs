@@ -5,8 +5,8 @@
 use crate::{genesis::*, institution::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, ErrorCode, Timestamp,
-    policy::{Day, Delay, RuleEffect, Hours, LimitPer, PolicyRule, Velocity, VelocityLimit},
-    usage::{LateRequests, CountedRequest, SeenAt},
+    policy::{Day, Delay, Hours, LimitPer, PolicyRule, RuleEffect, Velocity, VelocityLimit},
+    usage::{CountedRequest, LateRequests, SeenAt},
 };
 
 const DAY: u64 = 86_400;
@@ -21,7 +21,12 @@ fn book_with_rule(rule: PolicyRule) -> TestLedger {
 
 /// Returns the rule by which a signer refuses transfer `n`, besides the other requests in `late`.
 /// `arrived_at` is `None` if this request wasn't late.
-fn refusal(ledger: &TestLedger, n: u8, arrived_at: Option<Timestamp>, late: &LateRequests) -> Option<ErrorCode> {
+fn refusal(
+    ledger: &TestLedger,
+    n: u8,
+    arrived_at: Option<Timestamp>,
+    late: &LateRequests,
+) -> Option<ErrorCode> {
     ledger
         .audited
         .demand_by_own_clock(transfer(n), arrived_at, late)
@@ -84,7 +89,8 @@ fn requests_that_arrive_together_count_in_one_window() {
 #[test]
 fn a_late_request_is_judged_at_the_time_when_it_arrived() {
     // Every minute of the day but the last.
-    let hours = RuleEffect::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
+    let hours =
+        RuleEffect::Hours(Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 1_439 });
     let mut ledger = book_with_rule(rule("hours", hours));
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let midnight =

@@ -2,7 +2,7 @@
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Bytes, Command, Event, Head, Intent, Network, ProposalId, ErrorCode, Timestamp,
+    Amount, Bytes, Command, ErrorCode, Event, Head, Intent, Network, ProposalId, Timestamp,
     account::LedgerAccount,
     statement::Answer,
     transfer::{Confirmed, TransferEvent},
@@ -114,8 +114,12 @@ fn a_request_must_fit_its_account_and_wallet() {
         });
         ledger.refused(request, ErrorCode::AccountState);
     }
-    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), ErrorCode::WalletState);
-    ledger.refused(with_intent(&ledger, 1, |intent| intent.wallet = ETH_WALLET), ErrorCode::WalletState);
+    ledger
+        .refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), ErrorCode::WalletState);
+    ledger.refused(
+        with_intent(&ledger, 1, |intent| intent.wallet = ETH_WALLET),
+        ErrorCode::WalletState,
+    );
     ledger.refused(
         with_intent(&ledger, 1, |intent| intent.amount = Amount::ZERO),
         ErrorCode::AmountInvalid,
@@ -221,7 +225,10 @@ fn the_maker_of_a_transfer_can_never_approve_it() {
     let intent = intent(1, LTC_WALLET, 1_000);
     let proposal = transfer_proposal(1);
     ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
-    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::MakerChecker);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
+        ErrorCode::MakerChecker,
+    );
     ledger.approve(transfer_proposal(1), &[BEN, CAT]);
 }
 
@@ -230,13 +237,19 @@ fn an_approver_can_answer_only_once() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN]);
-    ledger
-        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::AlreadyAnswered);
-    ledger
-        .refused(ledger.answer(transfer_proposal(1), ANN, Answer::Decline), ErrorCode::AlreadyAnswered);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
+        ErrorCode::AlreadyAnswered,
+    );
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), ANN, Answer::Decline),
+        ErrorCode::AlreadyAnswered,
+    );
     ledger.execute(ledger.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
-    ledger
-        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), ErrorCode::AlreadyAnswered);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), CAT, Answer::Approve),
+        ErrorCode::AlreadyAnswered,
+    );
     assert_eq!(status(&ledger, 1), "awaiting-approval");
 }
 
@@ -248,9 +261,14 @@ fn only_approvers_of_the_group_can_answer() {
         ledger.answer(transfer_proposal(1), DAN, Answer::Approve),
         ErrorCode::ApproverNotInGroup,
     );
-    ledger
-        .refused(ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve), ErrorCode::RoleMissing);
-    ledger.refused(ledger.answer(transfer_proposal(1), MAKER, Answer::Approve), ErrorCode::MakerChecker);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve),
+        ErrorCode::RoleMissing,
+    );
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), MAKER, Answer::Approve),
+        ErrorCode::MakerChecker,
+    );
 }
 
 /// The key must be the approver's own.
@@ -316,8 +334,10 @@ fn a_declined_transfer_releases_its_hold() {
     ledger.execute(ledger.answer(transfer_proposal(1), BEN, Answer::Decline)).unwrap();
     assert_eq!(status(&ledger, 1), "rejected");
     assert_eq!(available(&ledger), 1_800_000);
-    ledger
-        .refused(ledger.answer(transfer_proposal(1), CAT, Answer::Approve), ErrorCode::ProposalNotOpen);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), CAT, Answer::Approve),
+        ErrorCode::ProposalNotOpen,
+    );
 }
 
 /// The maker can do so only while its proposal is open.
@@ -345,7 +365,10 @@ fn proposals_and_approvals_expire() {
     ledger.refused(expire(1), ErrorCode::ProposalExpiry);
     ledger.refused(expire(2), ErrorCode::ProposalExpiry);
     ledger.wait(3_600);
-    ledger.refused(ledger.answer(transfer_proposal(1), ANN, Answer::Approve), ErrorCode::ProposalExpiry);
+    ledger.refused(
+        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
+        ErrorCode::ProposalExpiry,
+    );
     ledger.execute(expire(1)).unwrap();
     ledger.execute(expire(2)).unwrap();
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));

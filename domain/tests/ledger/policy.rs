@@ -2,8 +2,8 @@
 
 use crate::{commands::*, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
-    Amount, Command, Network, ProposalId, ErrorCode,
-    policy::{Approvals, RuleEffect, Destination, Policy},
+    Amount, Command, ErrorCode, Network, ProposalId,
+    policy::{Approvals, Destination, Policy, RuleEffect},
     proposal::Subject,
     statement::Answer,
 };
@@ -138,7 +138,8 @@ fn an_asset_without_a_fee_cap_or_confirmations_is_not_served() {
 fn a_transfers_proposal_is_not_enacted_as_a_policy() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, ErrorCode::ProposalKind);
+    ledger
+        .refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, ErrorCode::ProposalKind);
 }
 
 /// The label once imitated the words of the scope that it replaced, so the change didn't show.

@@ -4,7 +4,7 @@
 
 use crate::{bookings, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
-    Amount, Command, PersonId, ProposalId, ErrorCode,
+    Amount, Command, ErrorCode, PersonId, ProposalId,
     approval_key::ApprovalKey,
     charter::{PeopleChange, Person, Role},
     policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},

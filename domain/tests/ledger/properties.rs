@@ -13,10 +13,11 @@ use std::{
     sync::OnceLock,
 };
 use strongroom_domain::{
-    Amount, Command, Event, PersonId, ProposalId, RecordedEntry, ErrorCode, State, Stream, WalletId,
+    Amount, Command, ErrorCode, Event, PersonId, ProposalId, RecordedEntry, State, Stream,
+    WalletId,
     account::LedgerAccount,
     judge,
-    policy::{Delay, RuleEffect, Policy},
+    policy::{Delay, Policy, RuleEffect},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
     statement::Answer,
@@ -453,7 +454,9 @@ fn the_random_steps_reach_every_end() {
             prop::collection::vec(step(), 100..120).new_tree(&mut runner).unwrap().current();
         let ledger = run(steps);
         ends.extend(ledger.state.transfers.values().map(Transfer::name));
-        events.extend(ledger.history.iter().flat_map(RecordedEntry::each).map(|each| each.event.kind()));
+        events.extend(
+            ledger.history.iter().flat_map(RecordedEntry::each).map(|each| each.event.kind()),
+        );
     }
     for reentry in [
         "deposit.seen-again",

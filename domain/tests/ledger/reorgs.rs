@@ -2,7 +2,7 @@
 
 use crate::{commands::*, ledger::*, names::*, stuck::undo};
 use strongroom_domain::{
-    Command, DepositId, Network, ErrorCode, Spends, deposit::DepositSeen, wallet::OutPoint,
+    Command, DepositId, ErrorCode, Network, Spends, deposit::DepositSeen, wallet::OutPoint,
 };
 
 /// The change of transfer 1.

@@ -15,7 +15,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, Digest, Event, PersonId, ErrorCode, WalletId,
+    AccountId, Amount, Asset, Command, Digest, ErrorCode, Event, PersonId, WalletId,
     proposal::ProveReserves,
     reserves::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,

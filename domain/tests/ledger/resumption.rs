@@ -4,7 +4,7 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Digest, PersonId, Position, ErrorCode,
+    Command, Digest, ErrorCode, PersonId, Position,
     charter::{LogResumed, ResumptionSignature},
     statement,
 };

@@ -4,13 +4,13 @@
 
 use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, Intent, KeyId, Network,
-    ProposalId, ErrorCode, Spends, Tokens, WalletId,
+    AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, ErrorCode, Intent, KeyId,
+    Network, ProposalId, Spends, Tokens, WalletId,
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, Transfer},
-    wallet::{AddressDerived, Utxo, Funds, OutPoint, Rotation, Tier},
+    wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
 };
 use uuid::Uuid;
 
@@ -233,7 +233,8 @@ fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
     let change = vec![Utxo::new(confirmed.outpoint(), confirmed.paid, path)];
-    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalMove);
+    ledger
+        .refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalMove);
     ledger.execute(arrived(1, amount)).unwrap();
 }
 

@@ -3,10 +3,10 @@
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
-    Amount, ClientId, Command, Event, Network, ProposalId, ErrorCode, Timestamp, decide,
+    Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Timestamp, decide,
     policy::{
-        Approvals, Compromise, Day, Delay, RuleEffect, Destination, Hours, LimitPer, Measure,
-        OnCompromise, Policy, PolicyRule, Scope, Step, Tiers, Velocity, VelocityLimit,
+        Approvals, Compromise, Day, Delay, Destination, Hours, LimitPer, Measure, OnCompromise,
+        Policy, PolicyRule, RuleEffect, Scope, Step, Tiers, Velocity, VelocityLimit,
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
@@ -329,7 +329,11 @@ fn up_to_a_cent() -> PolicyRule {
 #[test]
 fn a_rule_about_values_refuses_without_a_current_price() {
     let mut ledger = book_with_rules([up_to_a_cent()]);
-    refused_by(&ask(&mut ledger, 1, 1_000), ErrorCode::AmountTier, "small (tiers): there is no price");
+    refused_by(
+        &ask(&mut ledger, 1, 1_000),
+        ErrorCode::AmountTier,
+        "small (tiers): there is no price",
+    );
     ledger.execute(quote(&ledger, 1)).unwrap();
     assert_eq!(
         requested(&ask(&mut ledger, 2, 1_000)).decision.priced.unwrap().value,

@@ -11,7 +11,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Command, Digest, KeyId, LogId, ErrorCode,
+    Bytes, Command, Digest, ErrorCode, KeyId, LogId,
     charter::{PeopleChange, Role},
     check_programs,
     key::CeremonyPlan,
@@ -70,7 +70,10 @@ fn a_report_is_bound_to_its_signer_log_and_content() {
         report(&ledger, 2, OLD),
         ProgramReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
         ProgramReport { running: SignerBuild { program: NEW, hsm: None }, ..right.clone() },
-        ProgramReport { running: SignerBuild { program: OLD, hsm: Some(label("x")) }, ..right.clone() },
+        ProgramReport {
+            running: SignerBuild { program: OLD, hsm: Some(label("x")) },
+            ..right.clone()
+        },
         ProgramReport { at: right.at.plus_seconds(1), ..right.clone() },
         ProgramReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {

@@ -14,10 +14,10 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
     PersonId, Position,
     approval_key::ApprovalKey,
-    charter::{CharterText, Governance, ServiceAccount, PeopleChange, Person, Resumption, Role},
+    charter::{CharterText, Governance, PeopleChange, Person, Resumption, Role, ServiceAccount},
     freeze::{self, FreezeScope},
     key::{CeremonyPlan, Halted},
-    policy::{Allowlist, RuleEffect, Destination, FeeCap, Policy, PolicyRule, Scope, Visits},
+    policy::{Allowlist, Destination, FeeCap, Policy, PolicyRule, RuleEffect, Scope, Visits},
     proposal::{
         Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseFeeCap, ReleaseKey,
         Subject, Unfreeze,

@@ -8,16 +8,16 @@
 use crate::{commands::*, genesis::*, ledger::*, names::*, policy::enact};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Command, Digest, Network, ProposalId, RecordedEntry, Refusal,
-    ErrorCode, Spends, WalletId,
+    AddressPath, Amount, Branch, Bytes, Command, Digest, ErrorCode, Network, ProposalId,
+    RecordedEntry, Refusal, Spends, WalletId,
     account::LedgerAccount,
-    policy::{RuleEffect, LimitPer, Velocity, VelocityLimit},
+    policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap, Subject},
     transfer::{
         Abandoned, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
         ReturnAuthorised, ReturnPurpose,
     },
-    wallet::{Balance, Utxo, Funds, OutPoint},
+    wallet::{Balance, Funds, OutPoint, Utxo},
 };
 use uuid::Uuid;
 
@@ -679,11 +679,15 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     // Without a quorum it stays within the approved fee cap.
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
-    ledger
-        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000), ErrorCode::FeeCap);
+    ledger.refused(
+        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
+        ErrorCode::FeeCap,
+    );
     propose_and_approve(&mut ledger, 1, abandon(1));
-    ledger
-        .refused(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001), ErrorCode::FeeCap);
+    ledger.refused(
+        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
+        ErrorCode::FeeCap,
+    );
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
     let authorised = ledger.audited.authorised(transfer(1), 2, ledger.now).unwrap();
     assert_eq!(authorised.cancellation_cap(), Amount::new(6_000), "signers accept that too");

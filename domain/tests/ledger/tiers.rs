@@ -4,8 +4,8 @@
 
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
-    Command, KeyId, Network, ProposalId, Refusal, ErrorCode, SignerId, WalletId,
-    charter::{CharterText, SignerConnectivity, SignerChange},
+    Command, ErrorCode, KeyId, Network, ProposalId, Refusal, SignerId, WalletId,
+    charter::{CharterText, SignerChange, SignerConnectivity},
     key::{Joining, KeyChange},
     proposal::Subject,
     wallet::Tier,
@@ -148,7 +148,9 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
-    for (enrolment, rule) in [(connected, ErrorCode::SignerState), (renamed, ErrorCode::CharterInvalid)] {
+    for (enrolment, rule) in
+        [(connected, ErrorCode::SignerState), (renamed, ErrorCode::CharterInvalid)]
+    {
         let subject = Subject::Signers(SignerChange::Enrol(enrolment));
         let proposal = proposal_id(1);
         let maker = MAKER;

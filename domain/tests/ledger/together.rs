@@ -11,7 +11,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, Event, MAX_TOGETHER, PersonId, ProposalId, ErrorCode,
+    Command, ErrorCode, Event, MAX_TOGETHER, PersonId, ProposalId,
     approval_key::VoteEvidence,
     charter::PeopleChange,
     proposal::{ProposalEvent, Subject},

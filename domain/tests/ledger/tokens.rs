@@ -12,8 +12,8 @@ use crate::{
     policy::{self, enact},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Asset, ClientId, Command, DepositId, FreezeId, Intent,
-    ProposalId, ErrorCode, AssetAmounts, Token,
+    AccountId, AddressPath, Amount, Asset, AssetAmounts, ClientId, Command, DepositId, ErrorCode,
+    FreezeId, Intent, ProposalId, Token,
     account::LedgerAccount,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},

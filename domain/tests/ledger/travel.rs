@@ -15,7 +15,9 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
-    clearance::{ScreeningSubject, Answered, ScreeningCheck, AddressOwnershipProof, ScreeningVerdict},
+    clearance::{
+        AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, WithheldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
@@ -193,7 +195,9 @@ fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
         Counterparty { tls_key: Digest([8; 32]), ..other },
     ] {
         let subject = Subject::AdmitCounterparty(wrong);
-        ledger.clone().refused(ask_by_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
+        ledger
+            .clone()
+            .refused(ask_by_compliance(&ledger, 5, subject), ErrorCode::CounterpartyInvalid);
     }
     let counterparties = &ledger.state.counterparties;
     assert_eq!(counterparties.by_tls_key(&right.tls_key, ledger.now), Some(&right));
@@ -230,8 +234,13 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     });
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     let at = ledger.now;
-    let proof =
-        || Some(AddressOwnershipProof::Message { at, nonce: Uuid::from_u128(1), signature: "H3…".to_owned() });
+    let proof = || {
+        Some(AddressOwnershipProof::Message {
+            at,
+            nonce: Uuid::from_u128(1),
+            signature: "H3…".to_owned(),
+        })
+    };
     ledger.refused(own(&ledger, None), ErrorCode::ClearanceInvalid);
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);

@@ -13,8 +13,8 @@ use crate::{
 };
 use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, Intent, KeyId,
-    Network, ProposalId, ErrorCode, Spends, TransferId, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
+    KeyId, Network, ProposalId, Spends, TransferId, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     observation::ChainFact,
@@ -110,8 +110,13 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         fees_from: tokens::GAS,
         fee_cap: Amount::new(fee_cap),
     };
-    let internal =
-        InternalTransfer { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new(), allows: None };
+    let internal = InternalTransfer {
+        from: CLIENT_AT,
+        to: WALLET,
+        rotation: None,
+        utxos: Vec::new(),
+        allows: None,
+    };
     MoveRequested { intent, internal }
 }
 
@@ -357,7 +362,8 @@ fn a_deposit_and_its_move_can_both_be_reorganised() {
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
     carry_out(&mut ledger, 1, collected);
     let balances = |ledger: &TestLedger| {
-        let [own, clients] = [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
+        let [own, clients] =
+            [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
         (own.amount.units(), clients.amount.units(), clients.missing.units())
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
@@ -384,8 +390,13 @@ fn small_utxos_are_joined_into_one_change_output() {
     let coins: Vec<_> = free(&ledger).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { includes_fee: true, destination: change, ..intent };
-    let internal =
-        InternalTransfer { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
+    let internal = InternalTransfer {
+        from: AddressPath::OWN,
+        to: LTC_WALLET,
+        rotation: None,
+        utxos: coins,
+        allows: None,
+    };
     let joined = MoveRequested { intent, internal };
     ledger.refused(Command::RequestMove(joined.clone()), ErrorCode::InternalMove);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {

@@ -11,7 +11,7 @@ use crate::{
     tiers::{WALLET, institution, wallet},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, Refusal, ErrorCode,
+    Bytes, Command, Digest, ErrorCode, Refusal,
     charter::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},

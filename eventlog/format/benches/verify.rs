@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use sha2::{Digest as _, Sha256};
-use strongroom_eventlog::{HashChain, Digest, EntryRef, Payload, Position, Timestamp, leaf_hash};
+use strongroom_eventlog::{Digest, EntryRef, HashChain, Payload, Position, Timestamp, leaf_hash};
 use uuid::Uuid;
 
 const ENTRIES: u64 = 1_000_000;

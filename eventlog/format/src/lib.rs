@@ -58,7 +58,7 @@ pub mod tree;
 mod verifier_key;
 pub mod witness;
 
-pub use chain::{HashChain, ChainError, Head, HeadError};
+pub use chain::{ChainError, HashChain, Head, HeadError};
 pub use checkpoint::{Checkpoint, CheckpointError};
 pub use entry::{ENTRY_LIMIT, Entry, EntryError, EntryRef, MAX_INTEGER, PAYLOAD_LIMIT};
 pub use hash::{Digest, DigestError, leaf_hash, node_hash, record_commitment};

@@ -9,9 +9,9 @@
 )]
 
 use proptest::prelude::*;
-use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader, ExportWriter};
+use strongroom_eventlog::export::{ExportError, ExportReader, ExportWriter, RawEntry};
 use strongroom_eventlog::{
-    HashChain, Digest, ENTRY_LIMIT, Entry, EntryError, Head, MAX_INTEGER, PAYLOAD_LIMIT, Position,
+    Digest, ENTRY_LIMIT, Entry, EntryError, HashChain, Head, MAX_INTEGER, PAYLOAD_LIMIT, Position,
     Timestamp, leaf_hash,
 };
 

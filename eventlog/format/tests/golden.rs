@@ -12,9 +12,9 @@
 
 use std::process::Command;
 
-use strongroom_eventlog::export::{RawEntry, ExportReader, ExportWriter};
+use strongroom_eventlog::export::{ExportReader, ExportWriter, RawEntry};
 use strongroom_eventlog::{
-    HashChain, ChainError, Digest, Entry, Payload, Position, Timestamp, leaf_hash,
+    ChainError, Digest, Entry, HashChain, Payload, Position, Timestamp, leaf_hash,
 };
 
 const LOG: &str = include_str!("golden/log.jsonl");

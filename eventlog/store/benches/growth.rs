@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use cluster::Cluster;
 use strongroom_store::{
-    AppendLog, LogLocation, StoreOptions, Position, ReadLog, consistency, inclusion,
+    AppendLog, LogLocation, Position, ReadLog, StoreOptions, consistency, inclusion,
 };
 use tokio::runtime::Runtime;
 use uuid::Uuid;

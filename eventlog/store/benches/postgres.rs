@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use cluster::Cluster;
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
-use strongroom_store::{StoreOptions, Position, PostgresLog, ReadLog};
+use strongroom_store::{Position, PostgresLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 

@@ -20,7 +20,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use strongroom_store::{AppendLog, LogLocation, StoreOptions, Position, inclusion};
+use strongroom_store::{AppendLog, LogLocation, Position, StoreOptions, inclusion};
 use tokio::runtime::Runtime;
 use workload::Done;
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::BufRead;
 
-use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader};
-use strongroom_eventlog::{HashChain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
+use strongroom_eventlog::export::{ExportError, ExportReader, RawEntry};
+use strongroom_eventlog::{Digest, Frontier, HashChain, Head, Position, TreeHead, leaf_hash};
 
 use crate::append::{Append, AppendError, Appended, Idempotency};
 use crate::log::{AppendLog, BoxFuture};

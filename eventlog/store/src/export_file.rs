@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use strongroom_eventlog::export::{ExportError, RawEntry, ExportReader};
+use strongroom_eventlog::export::{ExportError, ExportReader, RawEntry};
 use strongroom_eventlog::{Head, Position, leaf_hash};
 
 use crate::log::BoxFuture;

@@ -89,7 +89,7 @@ pub mod backend {
     pub use crate::read::Continuity;
     pub use crate::sequencer::{AppendQueue, Batch, OutcomesByKey, Sequencer};
     pub use crate::tip::{CheckedAppend, Row, Tip};
-    pub use crate::tree::{CompletedHashes, TileSource, Subtree, Tree, check_width};
+    pub use crate::tree::{CompletedHashes, Subtree, TileSource, Tree, check_width};
 }
 
 pub use strongroom_eventlog::{self as ledger, Head, Position};

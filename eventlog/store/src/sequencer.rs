@@ -112,7 +112,10 @@ impl AppendQueue {
         Box::pin(async move { queued?.await.unwrap_or_else(|_| Err(queue.stopped())) })
     }
 
-    fn enqueue(&self, checked: CheckedAppend) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
+    fn enqueue(
+        &self,
+        checked: CheckedAppend,
+    ) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
         let (caller, answer) = oneshot::channel();
         match self.requests.try_send(QueuedAppend { checked, caller }) {
             // If the sequencer ends at this very moment, it may never see the request.

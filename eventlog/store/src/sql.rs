@@ -1,7 +1,7 @@
 //! Code for both SQL databases: it converts numbers and hashes from and to columns, and checks the rows that were read.
 //! Where a column and the entry contradict each other, the log is damaged.
 
-use strongroom_eventlog::{HashChain, Digest, Head, Position, TreeHead};
+use strongroom_eventlog::{Digest, HashChain, Head, Position, TreeHead};
 
 use crate::append::StoredOutcome;
 use crate::log::RawRow;

@@ -3,7 +3,9 @@
 //! share this code, which uses no storage.
 
 use strongroom_eventlog::export::RawEntry;
-use strongroom_eventlog::{HashChain, EntryRef, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead};
+use strongroom_eventlog::{
+    EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead,
+};
 
 use crate::append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
 use crate::tree::{CompletedHashes, Tree};

@@ -211,7 +211,8 @@ mod tests {
     #[test]
     fn a_tile_beyond_the_log_is_refused_and_never_cut_short() {
         let durable = Position::new(300).unwrap();
-        let source = |level, index, width| TileSource::for_tile(Tile { level, index, width }, durable);
+        let source =
+            |level, index, width| TileSource::for_tile(Tile { level, index, width }, durable);
         assert_eq!(source(0, 0, 256), Ok(TileSource::LeafTile { index: 0, width: 256 }));
         assert_eq!(source(0, 0, 7), Ok(TileSource::LeafTile { index: 0, width: 7 }));
         let first = Position::new(257).unwrap();

@@ -1,6 +1,6 @@
 //! Runs the conformance suite, the tests that every backend must pass, on SQLite and in memory.
 
-use strongroom_store::{LogLocation, StoreOptions, SqliteLog};
+use strongroom_store::{LogLocation, SqliteLog, StoreOptions};
 use strongroom_store_testkit::MemoryLog;
 use strongroom_store_testkit::{append_after, as_object, durable_suite, key_values_suite, suite};
 
@@ -46,8 +46,10 @@ async fn key_values_of_a_log_elsewhere_are_in_a_file() {
     let file = directory.path().join("state.db");
     for location in ["log.db", "kurrentdb://localhost"] {
         let location: LogLocation = location.parse().unwrap();
-        key_values_suite(async || location.key_values(&StoreOptions::default(), &file).await.unwrap())
-            .await;
+        key_values_suite(async || {
+            location.key_values(&StoreOptions::default(), &file).await.unwrap()
+        })
+        .await;
     }
 }
 

@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 
 use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{
-    HashChain, Digest, EntryRef, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
+    Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
 };
 
 use strongroom_store::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};

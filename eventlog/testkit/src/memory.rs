@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use strongroom_store::Subscription;
 use strongroom_store::backend::{CheckedAppend, Continuity, Row, Tip};
-use strongroom_store::backend::{TileSource, Subtree, Tree, check_width};
+use strongroom_store::backend::{Subtree, TileSource, Tree, check_width};
 use strongroom_store::{Append, AppendError, Appended, StoredOutcome};
 use strongroom_store::{AppendLog, BoxFuture, ReadLog};
 use strongroom_store::{PAGE_LIMIT, ReadError, Record};

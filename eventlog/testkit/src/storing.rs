@@ -1,6 +1,6 @@
 //! Stores entries that a test built in memory, such as those of a `TestLedger`.
 
-use strongroom_eventlog::export::{RawEntry, ExportWriter};
+use strongroom_eventlog::export::{ExportWriter, RawEntry};
 use strongroom_store::{Append, AppendLog, ENTRIES_LIMIT};
 
 /// Appends the entries after the log's head. `entries` is the whole history, from the genesis entry on.

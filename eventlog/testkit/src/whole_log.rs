@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use strongroom_eventlog::export::ExportWriter;
-use strongroom_eventlog::{HashChain, Digest, Frontier, Head, Position, Tile, leaf_hash};
+use strongroom_eventlog::{Digest, Frontier, HashChain, Head, Position, Tile, leaf_hash};
 use strongroom_store::copy::{CopyError, check};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, PAGE_LIMIT, RawLog, ReadError, ReadLog, Record,

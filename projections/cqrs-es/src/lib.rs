@@ -55,7 +55,7 @@ use cqrs_es::event_sink::EventSink;
 use cqrs_es::{Aggregate, DomainEvent, EventEnvelope, Query, View};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use strongroom_domain::{Event, Position, RecordedEntry, RecordedEvent, Stream, UnreadableEntry};
-use strongroom_store::ledger::{HashChain, ChainError};
+use strongroom_store::ledger::{ChainError, HashChain};
 use strongroom_store::{PAGE_LIMIT, RawLog, ReadError};
 
 pub use {strongroom_domain as domain, strongroom_store as store};

@@ -4,7 +4,7 @@ use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
-    clearance::{ScreeningSubject, ScreeningAuthor, ClearanceEvent, Party},
+    clearance::{ClearanceEvent, Party, ScreeningAuthor, ScreeningSubject},
 };
 
 pub static CLEARANCES: Projection = Projection {

@@ -1,8 +1,8 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
 use crate::{
-    ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, QueryError, Projection, Row,
-    Rows, TRANSFERS, View,
+    ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
+    Row, Rows, TRANSFERS, View,
     report::{joined, stored_number},
 };
 use rusqlite::types::Value as Cell;

@@ -54,7 +54,9 @@ pub(super) fn valuation(
     amount: Amount,
     now: Timestamp,
 ) -> Result<Option<Valuation>, FoldError> {
-    let Some(price) = rows.for_projection(&PRICES).newest("asset", &asset)? else { return Ok(None) };
+    let Some(price) = rows.for_projection(&PRICES).newest("asset", &asset)? else {
+        return Ok(None);
+    };
     let misfit =
         |error: serde_json::Error| FoldError::Misfit(format!("the price of {asset}: {error}"));
     let quote = json!({

@@ -2,8 +2,8 @@
 
 use super::prices::{CURRENCY, VALUE};
 use crate::{
-    ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS, WALLETS,
-    report::joined,
+    ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS,
+    WALLETS, report::joined,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

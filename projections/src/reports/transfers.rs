@@ -3,7 +3,8 @@
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
 use crate::{
-    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS, report::joined,
+    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    report::joined,
 };
 use serde_json::{Value, json};
 use strongroom_domain::{

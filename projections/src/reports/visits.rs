@@ -64,8 +64,10 @@ const fn transfer(order: &SignerRequest) -> Option<TransferId> {
 }
 
 fn signed(visited: &Visited) -> Vec<TransferId> {
-    let signed =
-        visited.answers.iter().filter(|(_, reply)| matches!(reply, SignerResponse::Signatures { .. }));
+    let signed = visited
+        .answers
+        .iter()
+        .filter(|(_, reply)| matches!(reply, SignerResponse::Signatures { .. }));
     signed.filter_map(|(order, _)| transfer(order)).collect()
 }
 

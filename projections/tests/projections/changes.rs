@@ -2,7 +2,7 @@
 
 use crate::questions::request;
 use std::collections::BTreeMap;
-use strongroom_projections::{RowChange, Changes, REPORTS, Row};
+use strongroom_projections::{Changes, REPORTS, Row, RowChange};
 
 #[tokio::test]
 async fn the_last_change_of_each_row_is_what_the_report_says() {

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
-    Clause, Control, AuditEvidence, EvidenceReport, Period, parse_moment, read_controls,
+    AuditEvidence, Clause, Control, EvidenceReport, Period, parse_moment, read_controls,
 };
 use uuid::Uuid;
 

@@ -20,8 +20,8 @@ use strongroom_domain_testkit::{
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
-    Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS,
-    RESERVES, Projection, Row, SIGNERS, TRANSFERS, WALLETS,
+    Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projection, Projections,
+    REFUSALS, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
 
@@ -83,11 +83,19 @@ pub(crate) async fn read_model(ledger: &TestLedger) -> (Projections, tempfile::T
 const ALL: Page = Page::oldest(100);
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make it")]
-pub(crate) fn rows(projections: &Projections, report: &'static Projection, filter: Filter) -> Vec<Row> {
+pub(crate) fn rows(
+    projections: &Projections,
+    report: &'static Projection,
+    filter: Filter,
+) -> Vec<Row> {
     projections.view(|view| view.page(report, &filter, ALL)).unwrap().0
 }
 
-pub(crate) fn row(projections: &Projections, report: &'static Projection, key: impl Display) -> Row {
+pub(crate) fn row(
+    projections: &Projections,
+    report: &'static Projection,
+    key: impl Display,
+) -> Row {
     let row = projections.view(|view| view.find(report, &Filter::equals(report.key[0], key)));
     row.unwrap().unwrap()
 }

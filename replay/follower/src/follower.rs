@@ -166,7 +166,8 @@ impl<K: CopyStorage> Follower<K> {
 
     /// Verifies the next entry.
     fn add(&mut self, RawEntry { entry, payload }: RawEntry) -> Result<(), Finding> {
-        let malformed = |error: &dyn ToString| Finding::from_fault(Fault::Malformed, error.to_string());
+        let malformed =
+            |error: &dyn ToString| Finding::from_fault(Fault::Malformed, error.to_string());
         let head = self.head();
         let leaf = leaf_hash(&entry);
         let parsed = EntryRef::parse(&entry).map_err(|error| malformed(&error))?;

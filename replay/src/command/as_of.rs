@@ -55,7 +55,10 @@ impl AsOf {
                 return Err(Finding::from_fault(Fault::NotThere, message));
             }
             (Moment::Time(time), 0) => {
-                return Err(Finding::from_fault(Fault::NotThere, format!("the log begins after {time}")));
+                return Err(Finding::from_fault(
+                    Fault::NotThere,
+                    format!("the log begins after {time}"),
+                ));
             }
             _ => {}
         }

@@ -95,8 +95,11 @@ impl DiffLogs {
                     Err(Finding::from_fault(error.fault, format!("{name}: {error}")).after(entries))
                 }
             };
-            let prefix =
-                |shorter, pair| Diff::Prefix { shorter, entries, next: DifferingEntry::from_entry(&pair) };
+            let prefix = |shorter, pair| Diff::Prefix {
+                shorter,
+                entries,
+                next: DifferingEntry::from_entry(&pair),
+            };
             match (next(&mut log_a, "the first log")?, next(&mut log_b, "the second log")?) {
                 (None, None) => return Ok(Diff::Equal { entries, leaf }),
                 (None, Some(pair)) => return Ok(prefix("a", pair)),

@@ -93,8 +93,8 @@ fn apply_reading(
 
 fn compare(list: &ProvenList, read: &ListRead, folder: &Path) -> Result<(), String> {
     let name = read.list.to_string();
-    let source =
-        strongroom_sanctions::Source::for_list(&name).ok_or("this program doesn't know the list")?;
+    let source = strongroom_sanctions::Source::for_list(&name)
+        .ok_or("this program doesn't know the list")?;
     let path = folder.join(read.sha256.to_string());
     let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
     let file = source.read(&bytes).map_err(|error| error.to_string())?;

@@ -85,7 +85,9 @@ fn person_who_signed(
     let is_valid = signed.key.verify(&statement::evidence(charter.log, report), &evidence);
     match key_owners.next() {
         Some(person) if is_valid => Ok(person.id),
-        Some(_) => Err(Finding::from_fault(Fault::BadSignature, "the signature is for another report")),
+        Some(_) => {
+            Err(Finding::from_fault(Fault::BadSignature, "the signature is for another report"))
+        }
         // A signature has no date, so a key that was removed could have been stolen, and have signed since.
         None => Err(Finding::from_fault(
             Fault::BadSignature,

@@ -14,7 +14,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use strongroom_eventlog::{
     Digest, Frontier,
-    export::{RawEntry, ExportWriter},
+    export::{ExportWriter, RawEntry},
     leaf_hash,
 };
 
@@ -61,7 +61,10 @@ pub fn export_folder(source: Source, out: &Path, options: ExportOptions) -> Resu
         segments.push(exporter.write_segment(out, options)?);
     }
     if segments.is_empty() {
-        return Err(Finding::from_fault(Fault::Truncated, "the log has no entries: expected a charter"));
+        return Err(Finding::from_fault(
+            Fault::Truncated,
+            "the log has no entries: expected a charter",
+        ));
     }
     let manifest = Manifest {
         format: FORMAT.to_owned(),

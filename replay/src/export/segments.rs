@@ -8,7 +8,7 @@ use crate::finding::{Fault, Finding};
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use strongroom_eventlog::export::{RawEntry, ExportReader};
+use strongroom_eventlog::export::{ExportReader, RawEntry};
 use strongroom_eventlog::{Digest, leaf_hash};
 
 /// Reads the segments one after the other.

@@ -160,8 +160,10 @@ impl Witness {
 
     /// Answers `GET <origin hash>/checkpoint` with the newest checkpoint that the witness cosigned.
     pub fn checkpoint(&self, hash: &str) -> WitnessResponse {
-        let watched =
-            self.logs.iter().find(|(origin, _)| Digest::sha256(origin.as_bytes()).to_string() == hash);
+        let watched = self
+            .logs
+            .iter()
+            .find(|(origin, _)| Digest::sha256(origin.as_bytes()).to_string() == hash);
         let log = watched.and_then(|(_, log)| log.lock().ok());
         match log.and_then(|log| log.cosigned.clone()) {
             Some(note) => WitnessResponse::text(200, note),

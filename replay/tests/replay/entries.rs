@@ -3,7 +3,7 @@
 use strongroom_domain_testkit::ledger::decode_entry;
 use strongroom_eventlog::{
     Digest, Entry, Head, Payload, Position,
-    export::{RawEntry, ExportReader},
+    export::{ExportReader, RawEntry},
     leaf_hash,
 };
 

@@ -34,7 +34,11 @@ fn code(fault: Fault) -> i32 {
 }
 
 /// Changes the first entry with an event of this type, and all hashes. Returns its position and the entries.
-fn forged(pairs: &[RawEntry], kind: &str, change: impl FnOnce(&mut RecordedEntry)) -> (usize, Vec<RawEntry>) {
+fn forged(
+    pairs: &[RawEntry],
+    kind: &str,
+    change: impl FnOnce(&mut RecordedEntry),
+) -> (usize, Vec<RawEntry>) {
     let index = find(pairs, kind);
     let mut pairs = pairs.to_vec();
     let mut recorded = decode_entry(&pairs[index]);

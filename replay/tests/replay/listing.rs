@@ -7,7 +7,7 @@ use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{
     Address, Bytes, Command, Digest, PersonId,
     charter::{Role, ServiceAccountSignature},
-    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
+    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
     statement,
@@ -97,7 +97,8 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
     let machine = SERVER;
     let at = ledger.now;
     let status = ClientStatus::Active { class: classes[0].clone(), review_by: at };
-    let author = |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine, at, signature });
+    let author =
+        |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine, at, signature });
     let set = ClientStatusSet {
         client: CLIENT,
         status,

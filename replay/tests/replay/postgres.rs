@@ -4,7 +4,7 @@
 use crate::run;
 use strongroom_chains_testkit::scenario;
 use strongroom_replay::Fault;
-use strongroom_store::{StoreOptions, PostgresLog, SqliteAudit, SqliteLog};
+use strongroom_store::{PostgresLog, SqliteAudit, SqliteLog, StoreOptions};
 use strongroom_store_testkit::{BlockingAudit as _, append_missing, postgres::Cluster};
 
 #[tokio::test]
@@ -15,7 +15,8 @@ async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
     let url = cluster.database();
     let database = url.rsplit_once('/').unwrap().1;
     let entries = scenario::sample().entries;
-    append_missing(&PostgresLog::open(&url, &StoreOptions::default()).await.unwrap(), &entries).await;
+    append_missing(&PostgresLog::open(&url, &StoreOptions::default()).await.unwrap(), &entries)
+        .await;
     let (log, export) = (path("log.db"), path("log.jsonl"));
     append_missing(&SqliteLog::open(&log).unwrap(), &entries).await;
 

@@ -12,7 +12,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
-use strongroom_chains::{WalletContext, SignedTx, messages, wallet_lines};
+use strongroom_chains::{SignedTx, WalletContext, messages, wallet_lines};
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{ETH, LTC, SECURITY_OFFICER, TestWallet, transfer, transfer_proposal},
@@ -339,7 +339,8 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
 
     let facts = [LTC, ETH].map(|ids| ChainFact::Reserve { epoch: 1, wallet: ids.wallet() });
     let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
-    let mut signed = ServiceAccountSignature { machine, at: ledger.now, signature: Bytes::default() };
+    let mut signed =
+        ServiceAccountSignature { machine, at: ledger.now, signature: Bytes::default() };
     let text = statement::observation(LOG, &signed, &contents.into());
     signed.signature = sign(&key_of(machine.0), &text);
     ledger.run(Command::Observe(Observation { facts: facts.into(), signed }));
@@ -353,7 +354,8 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
 fn demand_observer(ledger: &mut TestLedger, id: PersonId) {
     ledger.enroll_service_account(id, Role::Observer, None);
     let mut policy = ledger.next_policy();
-    let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 });
+    let demand =
+        RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 });
     policy.rules.push(rule("observed", demand));
     ledger.pass_policy(policy);
 }

@@ -106,8 +106,9 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(run(&init).0, UNREADABLE, "a key is never made over");
 
     let witness = served(folder);
-    let hash =
-        strongroom_eventlog::Digest::sha256(witness_policy().logs()[0].origin().as_str().as_bytes());
+    let hash = strongroom_eventlog::Digest::sha256(
+        witness_policy().logs()[0].origin().as_str().as_bytes(),
+    );
     let monitored = format!("/{hash}/checkpoint");
     assert_eq!(witness.ask("GET", &monitored, "").0, 404, "nothing was cosigned");
     let first = tree_head(&pairs[..10]);
@@ -209,8 +210,9 @@ async fn a_damaged_checkpoint_file_is_an_error() {
     let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     drop(witness);
-    let hash =
-        strongroom_eventlog::Digest::sha256(witness_policy().logs()[0].origin().as_str().as_bytes());
+    let hash = strongroom_eventlog::Digest::sha256(
+        witness_policy().logs()[0].origin().as_str().as_bytes(),
+    );
     let memory = folder.join(format!("state/{hash}.checkpoint"));
     let text = std::fs::read_to_string(&memory).unwrap();
     let size = format!("\n{}\n", head.size);

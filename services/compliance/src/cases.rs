@@ -6,7 +6,7 @@
 
 use crate::{
     ComplianceStore,
-    journal::{NOBODY, AccessLogEntry},
+    journal::{AccessLogEntry, NOBODY},
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};

@@ -13,7 +13,9 @@ use serde_json::json;
 use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
     ClearanceStatus, ClientId, Digest, Timestamp,
-    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{
+        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
     clearance_status,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
@@ -85,7 +87,14 @@ impl CustodyClient {
             return Ok(());
         }
         // It was cleared before, so this answer replaces the old one. `apply_reviews` makes it wait for officers.
-        self.answer(about, check, ScreeningVerdict::Clear, record, now.plus_seconds(ANSWER_VALIDITY_S)).await
+        self.answer(
+            about,
+            check,
+            ScreeningVerdict::Clear,
+            record,
+            now.plus_seconds(ANSWER_VALIDITY_S),
+        )
+        .await
     }
 
     /// Signs an answer to a check, and has it recorded. The answer counts until `until`. `record` commits to the

@@ -21,12 +21,12 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::Failure,
-    rest::{SignInState, Id, Problem, limits::time},
+    rest::{Id, Problem, SignInState, limits::time},
     sign_in::{Peer, request_signature::check_digest},
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, PersonId, Refusal, ErrorCode, SubjectId, TransferId, charter::Role,
+    ClientId, Digest, ErrorCode, PersonId, Refusal, SubjectId, TransferId, charter::Role,
     clearance::ScreeningSubject, subjects::Purpose,
 };
 use strongroom_service::clock;
@@ -34,7 +34,7 @@ use tokio::{sync::mpsc::UnboundedSender, time::timeout};
 use uuid::Uuid;
 
 use crate::{
-    CustodyClient, ComplianceStore, NameItem,
+    ComplianceStore, CustodyClient, NameItem,
     journal::AccessLogEntry,
     names::{compare_names, rules},
     people,

@@ -39,8 +39,8 @@ pub struct Lists {
 /// Puts a list's file where the running server reads it within a minute. Returns what it says.
 pub(crate) fn import(folder: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
     let lists = SOURCES.each_ref().map(|source| source.list).join(", ");
-    let source =
-        Source::for_list(list).ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
+    let source = Source::for_list(list)
+        .ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
     // If this fails, the last file stays in force.
     let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
     write_durably(&folder.join(source.list), bytes, IfExists::Replace)?;

@@ -5,7 +5,7 @@
 //! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
 
 use crate::{
-    CustodyClient, ComplianceStore,
+    ComplianceStore, CustodyClient,
     lists::needed_lists,
     private::{GENERAL, Kind, NotListed, Person, Store, StoreError},
 };
@@ -78,7 +78,8 @@ pub(crate) fn read_list_file(
     let failed = |error: &dyn ToString| {
         StoreError::Unavailable(format!("the list {list}: {}", error.to_string()))
     };
-    let source = Source::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
+    let source =
+        Source::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
     let bytes = fs::read(folder.join(sha256.to_string())).map_err(|error| failed(&error))?;
     source.read(&bytes).map_err(|error| failed(&error))
 }

@@ -3,7 +3,8 @@
 
 use crate::private::GENERAL;
 use strongroom_domain::{
-    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::ScreeningSubject, transfer::Transfer,
+    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::ScreeningSubject,
+    transfer::Transfer,
 };
 use strongroom_worker::Wakeup;
 use uuid::Uuid;

@@ -8,7 +8,7 @@ use crate::{desk::Tray, names::rules, private::StoreError, travel::Ids};
 use std::{ops::Bound, path::Path};
 use strongroom_domain::{
     ClearanceStatus, DepositId, Digest, State, Timestamp, checks_of,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clearance_status, newest_answer,
 };
 use strongroom_follower::VerifiedLog;
@@ -28,15 +28,19 @@ pub(crate) struct Reviews {
 pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<ScreeningCheck> {
     // The compliance server's answers count only for a period. An answer without one is from officers.
     let is_cleared_by_officers = |check: &ScreeningCheck| {
-        newest_answer(state, about, check)
-            .is_some_and(|newest| newest.answer == ScreeningVerdict::Clear && newest.period.is_none())
+        newest_answer(state, about, check).is_some_and(|newest| {
+            newest.answer == ScreeningVerdict::Clear && newest.period.is_none()
+        })
     };
     checks_of(state, about).ok()?.into_keys().find(|check| !is_cleared_by_officers(check))
 }
 
 /// The payments that aren't over and follow `after`: first deposits, then transfers. The newest transfers come first,
 /// because `State::open_transfers` has each until it is settled, and the old ones rarely wait for officers.
-pub(crate) fn open_payments(state: &State, after: Option<&ScreeningSubject>) -> impl Iterator<Item = ScreeningSubject> {
+pub(crate) fn open_payments(
+    state: &State,
+    after: Option<&ScreeningSubject>,
+) -> impl Iterator<Item = ScreeningSubject> {
     let (deposit, transfer) = match after {
         Some(ScreeningSubject::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
         // All deposits come before the transfers.
@@ -47,11 +51,18 @@ pub(crate) fn open_payments(state: &State, after: Option<&ScreeningSubject>) -> 
     };
     let deposits = state.checked_deposits.range((deposit, Bound::Unbounded));
     let transfers = state.open_transfers.range((Bound::Unbounded, transfer)).rev();
-    deposits.copied().map(ScreeningSubject::Deposit).chain(transfers.copied().map(ScreeningSubject::Transfer))
+    deposits
+        .copied()
+        .map(ScreeningSubject::Deposit)
+        .chain(transfers.copied().map(ScreeningSubject::Transfer))
 }
 
 /// The checks of a payment that officers must answer, each with the commitment to its evidence.
-pub fn for_officers(state: &State, about: &ScreeningSubject, now: Timestamp) -> Vec<(ScreeningCheck, Option<Digest>)> {
+pub fn for_officers(
+    state: &State,
+    about: &ScreeningSubject,
+    now: Timestamp,
+) -> Vec<(ScreeningCheck, Option<Digest>)> {
     let newest = |check: &ScreeningCheck| newest_answer(state, about, check);
     let checks: Vec<_> = match clearance_status(state, about, now) {
         Ok(ClearanceStatus::Waits(waits)) => {
@@ -61,8 +72,9 @@ pub fn for_officers(state: &State, about: &ScreeningSubject, now: Timestamp) -> 
         // A refusal ends a transfer, but somebody must decide what becomes of a deposit.
         Ok(ClearanceStatus::Refused(_)) => {
             let demanded = checks_of(state, about).unwrap_or_default().into_keys();
-            let refused =
-                |check: &ScreeningCheck| newest(check).map(|newest| newest.answer) == Some(ScreeningVerdict::Refuse);
+            let refused = |check: &ScreeningCheck| {
+                newest(check).map(|newest| newest.answer) == Some(ScreeningVerdict::Refuse)
+            };
             demanded.filter(refused).collect()
         }
         Ok(ClearanceStatus::Clear) | Err(_) => Vec::new(),
@@ -80,7 +92,11 @@ impl Reviews {
     }
 
     /// Has officers decide about this check, whatever it finds.
-    pub(crate) fn add(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Result<(), StoreError> {
+    pub(crate) fn add(
+        &self,
+        about: &ScreeningSubject,
+        check: &ScreeningCheck,
+    ) -> Result<(), StoreError> {
         self.checks.put(about.id(), check)
     }
 

@@ -2,7 +2,7 @@
 //! its subject wants erased. It also seals the journal of each day.
 
 use crate::{
-    CustodyClient, ComplianceStore,
+    ComplianceStore, CustodyClient,
     desk::Tray,
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
@@ -19,8 +19,8 @@ use strongroom_domain::{
     clients::ClientStatus,
     policy::Label,
     subjects::{
-        BackupKeyDestroyed, Command, Erased, ErasureDeferred, ErasureReason, JournalSealed,
-        Purpose, DataSubjects,
+        BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred, ErasureReason,
+        JournalSealed, Purpose,
     },
 };
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
@@ -154,7 +154,8 @@ impl PersonalDataJob {
         let tested = Tray(self.desk.folder.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
-        let recorded_day = Date::from_timestamp(self.custody.read(|state| state.subjects.oldest_backup()));
+        let recorded_day =
+            Date::from_timestamp(self.custody.read(|state| state.subjects.oldest_backup()));
         let destroyed =
             self.desk.run(move |desk| desk.store.destroy_old(tested, recorded_day, now));
         if let Some(day) = destroyed.await? {
@@ -378,7 +379,11 @@ mod tests {
     fn the_first_backup_test_is_due_after_three_weeks() {
         let first_day = Date::from_timestamp("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
-        let signed = ServiceAccountSignature { machine: PersonId(Uuid::nil()), at, signature: Bytes(Vec::new()) };
+        let signed = ServiceAccountSignature {
+            machine: PersonId(Uuid::nil()),
+            at,
+            signature: Bytes(Vec::new()),
+        };
         let mut subjects = DataSubjects::default();
         let mut record = |command| {
             for event in subjects.decide(command).unwrap() {

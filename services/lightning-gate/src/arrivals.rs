@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::{
-    lightning::gate::{GateDeposit, CreatedInvoice, InvoiceRequest},
+    lightning::gate::{CreatedInvoice, GateDeposit, InvoiceRequest},
     payable,
 };
 use strongroom_domain::{Amount, Network};

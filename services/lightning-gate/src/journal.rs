@@ -125,7 +125,9 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
     let failed: Option<String> = row.get(2)?;
     let number: Option<i64> = row.get(3)?;
     let ended = match (number, failed) {
-        (Some(_), _) => Some(InstructionProgress::Done { at: block(row, 3)?, cost: amount(row, 5)? }),
+        (Some(_), _) => {
+            Some(InstructionProgress::Done { at: block(row, 3)?, cost: amount(row, 5)? })
+        }
         (None, Some(failed)) => Some(
             serde_json::from_str(&failed)
                 .map_err(|error| Error::FromSqlConversionFailure(2, Type::Text, Box::new(error)))?,
@@ -409,7 +411,10 @@ mod tests {
         assert!(!journal.settle("another", "preimage").unwrap());
         assert_eq!(journal.settled("first").unwrap().as_deref(), Some("preimage"));
 
-        let failed = InstructionProgress::Failed { reason: InstructionFailure::NoRoute, message: "no route".to_owned() };
+        let failed = InstructionProgress::Failed {
+            reason: InstructionFailure::NoRoute,
+            message: "no route".to_owned(),
+        };
         journal.fail("first", &failed).unwrap();
         assert_eq!(journal.order("first").unwrap().unwrap().ended, Some(failed));
         assert_eq!(begin("second"), None);

@@ -117,7 +117,9 @@ impl Gate {
         let stored_order = self.journal.order(&id)?;
         let is_new = stored_order.is_none();
         let may_begin = stored_order.is_none_or(|stored_order| {
-            stored_order.ended.is_some_and(|ended| matches!(ended, InstructionProgress::Failed { .. }))
+            stored_order
+                .ended
+                .is_some_and(|ended| matches!(ended, InstructionProgress::Failed { .. }))
         });
         if may_begin && now() >= task.order.start_before {
             let message = format!("the order's time was over at {}", task.order.start_before);
@@ -125,7 +127,10 @@ impl Gate {
             if is_new
                 && (self.state_in_lnd(&task).await?.had_no_effect() || !self.revive(task, raw)?)
             {
-                return Ok(InstructionProgress::Failed { reason: InstructionFailure::Expired, message });
+                return Ok(InstructionProgress::Failed {
+                    reason: InstructionFailure::Expired,
+                    message,
+                });
             }
             return self.progress(&id).await;
         }
@@ -156,7 +161,9 @@ impl Gate {
 
     /// The state of an order, for the server.
     pub async fn progress(self: &Arc<Self>, id: &str) -> Result<InstructionProgress, GateError> {
-        let Some(stored_order) = self.journal.order(id)? else { return Ok(InstructionProgress::Unknown) };
+        let Some(stored_order) = self.journal.order(id)? else {
+            return Ok(InstructionProgress::Unknown);
+        };
         if let Some(done @ InstructionProgress::Done { .. }) = stored_order.ended {
             return Ok(done);
         }
@@ -243,7 +250,11 @@ impl Gate {
                     Ok(state) => state,
                     Err(GateError::Lnd(LndError::Refused { message, .. })) => {
                         // Other orders can succeed later, for example when the channel's peer is online again.
-                        let reason = if is_payment { InstructionFailure::Invalid } else { InstructionFailure::NoRoute };
+                        let reason = if is_payment {
+                            InstructionFailure::Invalid
+                        } else {
+                            InstructionFailure::NoRoute
+                        };
                         OrderState::Failed(reason, format!("lnd refuses: {message}"))
                     }
                     Err(error) => return Err(error),
@@ -271,7 +282,12 @@ impl Gate {
         }
     }
 
-    fn fail(&self, task: &Task, reason: InstructionFailure, message: String) -> Result<(), GateError> {
+    fn fail(
+        &self,
+        task: &Task,
+        reason: InstructionFailure,
+        message: String,
+    ) -> Result<(), GateError> {
         Ok(self.journal.fail(&task.id, &InstructionProgress::Failed { reason, message })?)
     }
 
@@ -287,7 +303,11 @@ impl Gate {
         match self.lnd.cancel_invoice(hash).await {
             Ok(()) => {}
             Err(LndError::Refused { message, .. }) => {
-                return self.fail(task, InstructionFailure::Invalid, format!("lnd refuses: {message}"));
+                return self.fail(
+                    task,
+                    InstructionFailure::Invalid,
+                    format!("lnd refuses: {message}"),
+                );
             }
             Err(error @ LndError::Unavailable(_)) => return Err(error.into()),
         }
@@ -499,7 +519,12 @@ fn explain_failure(reason: &str) -> (InstructionFailure, String) {
             "the payee refuses the payment, because the invoice was cancelled, or paid by others",
         ),
         // After a minute, a restart, or errors such as too many small payments at once.
-        other => return (InstructionFailure::NoRoute, format!("lnd gave up, and can try again ({other})")),
+        other => {
+            return (
+                InstructionFailure::NoRoute,
+                format!("lnd gave up, and can try again ({other})"),
+            );
+        }
     };
     (reason, message.to_owned())
 }

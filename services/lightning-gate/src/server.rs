@@ -15,7 +15,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
-    CreatedInvoice, GateEvent, GateFunds, InvoiceRequest, InstructionProgress, GateStatus, beginning,
+    CreatedInvoice, GateEvent, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
+    beginning,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -87,7 +88,10 @@ async fn submit(State(gate): State<Arc<Gate>>, order: Bytes) -> Answer<Instructi
     gate.submit(&order).await.map(Json)
 }
 
-async fn progress(State(gate): State<Arc<Gate>>, Path(id): Path<String>) -> Answer<InstructionProgress> {
+async fn progress(
+    State(gate): State<Arc<Gate>>,
+    Path(id): Path<String>,
+) -> Answer<InstructionProgress> {
     gate.progress(&id).await.map(Json)
 }
 

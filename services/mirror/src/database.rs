@@ -12,7 +12,7 @@ use sqlx::{
 use std::collections::BTreeMap;
 use strongroom_domain::Digest;
 use strongroom_eventlog::TreeHead;
-use strongroom_projections::{RowChange, FORMAT, Row};
+use strongroom_projections::{FORMAT, Row, RowChange};
 use strongroom_replay::Finding;
 use tokio::runtime::Runtime;
 

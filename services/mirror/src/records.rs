@@ -6,7 +6,9 @@
 use crate::database::{self, Batch, Database, integer};
 use std::{cmp::Reverse, mem};
 use strongroom_domain::Digest;
-use strongroom_eventlog::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::RawEntry, leaf_hash};
+use strongroom_eventlog::{
+    Frontier, WitnessPolicy, WitnessedCheckpoint, export::RawEntry, leaf_hash,
+};
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_projections::Changes;
 use strongroom_replay::Finding;

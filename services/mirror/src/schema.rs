@@ -4,7 +4,7 @@
 //! any earlier entry. The SQL function `log.asked()` returns the one that the reader chose, or the newest.
 
 use std::fmt::Write as _;
-use strongroom_projections::{Column, Kind, REPORTS, Projection};
+use strongroom_projections::{Column, Kind, Projection, REPORTS};
 
 const SCHEMA: &str = include_str!("../../../docs/audit/regulator.sql");
 /// The line in [`SCHEMA`] that the tables of reports replace.

@@ -188,7 +188,11 @@ impl CustodyConnection {
     }
 
     /// Signs `text` with this service account's key, and returns `unsigned` with the signature.
-    pub fn sign(&self, unsigned: &ServiceAccountSignature, text: &str) -> Result<ServiceAccountSignature, StepError> {
+    pub fn sign(
+        &self,
+        unsigned: &ServiceAccountSignature,
+        text: &str,
+    ) -> Result<ServiceAccountSignature, StepError> {
         let signature = (self.0.sign)(text).map_err(StepError::Unavailable)?;
         Ok(ServiceAccountSignature { signature, ..*unsigned })
     }

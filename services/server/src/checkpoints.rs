@@ -10,8 +10,8 @@ use strongroom_api::config::Config;
 use strongroom_commands::{
     Bus,
     checkpoints::{
-        CheckpointCache, CheckpointStore, CheckpointParts, Checkpoints, CheckpointSettings, Witness, recall,
-        recall_earlier,
+        CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointStore, Checkpoints,
+        Witness, recall, recall_earlier,
     },
     signers::Signers,
     worker::Worker,
@@ -51,11 +51,16 @@ pub(super) struct Publishing {
 }
 
 /// Reads the newest checkpoint, and compares it with the log. Reads the earlier ones, too.
-pub(super) async fn recall_board(bus: &Bus, file: &CheckpointFile) -> Result<CheckpointCache, ServeError> {
+pub(super) async fn recall_board(
+    bus: &Bus,
+    file: &CheckpointFile,
+) -> Result<CheckpointCache, ServeError> {
     let text = match fs::read_to_string(&file.0) {
         Ok(text) => text,
         // No checkpoint was published yet.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(CheckpointCache::new(None)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Ok(CheckpointCache::new(None));
+        }
         Err(error) => {
             let reason = format!("can't read the newest checkpoint: {}: {error}", file.0.display());
             return Err(ServeError::Setting(reason));

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 #[cfg(feature = "kurrentdb")]
 use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
-use strongroom_store::{AppendLog, LogLocation, OpenError, StoreOptions, RawLog};
+use strongroom_store::{AppendLog, LogLocation, OpenError, RawLog, StoreOptions};
 
 /// How often a standby tries to open the log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -20,7 +20,8 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use strongroom_domain::{
-    Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget, transfer::TransferEvent,
+    Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget,
+    transfer::TransferEvent,
 };
 use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS, View};
 use strongroom_store::{PAGE_LIMIT, Position};

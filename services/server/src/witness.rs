@@ -79,9 +79,10 @@ fn judge(status: StatusCode, is_size: bool, text: String) -> CosignOutcome {
         StatusCode::NOT_FOUND => {
             CosignOutcome::Refused(format!("the witness doesn't know this log ({})", quoted()))
         }
-        StatusCode::FORBIDDEN => {
-            CosignOutcome::Refused(format!("the witness knows other keys of this log ({})", quoted()))
-        }
+        StatusCode::FORBIDDEN => CosignOutcome::Refused(format!(
+            "the witness knows other keys of this log ({})",
+            quoted()
+        )),
         StatusCode::TOO_MANY_REQUESTS => CosignOutcome::Unavailable(quoted()),
         other if other.is_server_error() => CosignOutcome::Unavailable(quoted()),
         _ => CosignOutcome::Refused(quoted()),
@@ -126,13 +127,19 @@ mod tests {
         assert_eq!(judged(409, true, "17\n"), CosignOutcome::Conflict { size: 17 });
         for (status, size, text) in [(409, true, "many\n"), (409, false, "17\n"), (400, false, "")]
         {
-            assert!(matches!(judged(status, size, text), CosignOutcome::Refused(_)), "{status} {text}");
+            assert!(
+                matches!(judged(status, size, text), CosignOutcome::Refused(_)),
+                "{status} {text}"
+            );
         }
         for status in [403, 404, 302] {
             assert!(matches!(judged(status, false, "no"), CosignOutcome::Refused(_)), "{status}");
         }
         for status in [429, 500, 503] {
-            assert!(matches!(judged(status, false, "no"), CosignOutcome::Unavailable(_)), "{status}");
+            assert!(
+                matches!(judged(status, false, "no"), CosignOutcome::Unavailable(_)),
+                "{status}"
+            );
         }
         assert!(matches!(judged(422, false, "no"), CosignOutcome::Fork(_)));
     }

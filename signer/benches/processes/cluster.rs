@@ -116,7 +116,11 @@ impl Cluster {
         let checkpoint = self.ledger.fully_witnessed();
         self.checkpoint_cost += meter.stop();
         self.sent_until = self.ledger.head().position;
-        vec![SignerRequest::Extend { entries, signed_head: None }, cosign, SignerRequest::Checkpoint { checkpoint }]
+        vec![
+            SignerRequest::Extend { entries, signed_head: None },
+            cosign,
+            SignerRequest::Checkpoint { checkpoint },
+        ]
     }
 
     /// Like [`Self::updates`], without cosigning, because its proof takes long in a long log.
@@ -124,7 +128,10 @@ impl Cluster {
         let entries = self.ledger.after(self.sent_until);
         self.sent_until = self.ledger.head().position;
         let checkpoint = self.ledger.fully_witnessed();
-        vec![SignerRequest::Extend { entries, signed_head: None }, SignerRequest::Checkpoint { checkpoint }]
+        vec![
+            SignerRequest::Extend { entries, signed_head: None },
+            SignerRequest::Checkpoint { checkpoint },
+        ]
     }
 
     /// Sends restarted signers the latest checkpoint.
@@ -146,7 +153,9 @@ impl Cluster {
                 assert!(
                     matches!(
                         reply,
-                        SignerResponse::Status { .. } | SignerResponse::Cosigned { .. } | SignerResponse::Covered { .. }
+                        SignerResponse::Status { .. }
+                            | SignerResponse::Cosigned { .. }
+                            | SignerResponse::Covered { .. }
                     ),
                     "{reply:?}"
                 );

@@ -4,7 +4,9 @@
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
 use strongroom_domain::key::{KeyChange, RoundPublished};
-use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose};
+use strongroom_domain::protocol::{
+    PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse,
+};
 use strongroom_domain::transfer::AttemptSigned;
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
 use strongroom_domain_testkit::names::{MAKER, clock};
@@ -67,7 +69,9 @@ impl Cluster {
 
     /// Runs rounds until all signers have confirmed the result. The log carries their broadcasts.
     fn rounds(&mut self, work: SessionPurpose) {
-        let (SessionPurpose::Ceremony { key } | SessionPurpose::Change { key, .. }) = work else { panic!() };
+        let (SessionPurpose::Ceremony { key } | SessionPurpose::Change { key, .. }) = work else {
+            panic!()
+        };
         // The shares of a new key have epoch 1.
         let epoch = if let SessionPurpose::Change { epoch, .. } = work { epoch } else { 1 };
         let mut previous_letters: Vec<PrivateMessage> = Vec::new();
@@ -77,7 +81,13 @@ impl Cluster {
                 let session = Bytes::default();
                 (
                     signer,
-                    SignerRequest::Step { work, session, round, broadcasts: Vec::new(), private_messages },
+                    SignerRequest::Step {
+                        work,
+                        session,
+                        round,
+                        broadcasts: Vec::new(),
+                        private_messages,
+                    },
                 )
             };
             let orders = (0..self.ids.len()).map(order).collect();

@@ -3,7 +3,7 @@
 //! library.
 
 use strongroom_domain::Bytes;
-use strongroom_domain::protocol::{SignerResponse, SignerBroadcast};
+use strongroom_domain::protocol::{SignerBroadcast, SignerResponse};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;

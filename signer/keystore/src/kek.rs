@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use strongroom_secrets::{DisposableKeys, KekKind, KeyEncryption, Secret, WrapError};
 use strongroom_vault::{Vault, VaultError};
 
-use crate::pkcs11::{TimedHsm, HsmError, WrappingKey};
+use crate::pkcs11::{HsmError, TimedHsm, WrappingKey};
 
 /// A wrapping key in the token. It is searched by its label at the first use.
 pub struct HsmKek {

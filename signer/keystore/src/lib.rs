@@ -38,7 +38,7 @@ mod kek;
 pub mod pkcs11;
 mod stores;
 
-pub use config::{Sealing, HsmConfig};
+pub use config::{HsmConfig, Sealing};
 pub use kek::{HsmKek, VaultKek};
 pub use stores::{KeyStores, KeyStoresError};
 pub use strongroom_vault::VaultConfig;

@@ -9,9 +9,9 @@ use strongroom_vault::{Vault, VaultConfig, VaultError};
 use thiserror::Error;
 
 use crate::{
-    Sealing, HsmConfig, HsmKek, VaultKek,
+    HsmConfig, HsmKek, Sealing, VaultKek,
     kek::{TokenKeys, VaultKeys},
-    pkcs11::{TimedHsm, HsmToken, HsmError},
+    pkcs11::{HsmError, HsmToken, TimedHsm},
 };
 
 #[derive(Debug, Error)]

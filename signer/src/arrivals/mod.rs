@@ -18,8 +18,8 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Address, Event, Network, ProposalId, RecordedEvent, Refusal, ErrorCode, SignerId, State, Stream,
-    Timestamp, TransferId, as_list,
+    Address, ErrorCode, Event, Network, ProposalId, RecordedEvent, Refusal, SignerId, State,
+    Stream, Timestamp, TransferId, as_list,
     charter::{CharterEvent, PolicyChanged, SignerChange},
     policy::MAX_WAIT_S,
     proposal::{Proposal, ProposalEvent, Subject},
@@ -225,7 +225,8 @@ impl Arrivals {
     ) {
         let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), happened, now);
         if self.counts_from_arrival(&wait, now) {
-            let sight = SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
+            let sight =
+                SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
             let requested = usage::CountedRequest::from_event(requested, happened.time);
             self.late.note(&state.usage, requested, sight, earliest_now(happened, now));
         }

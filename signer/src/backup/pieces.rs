@@ -150,7 +150,10 @@ fn split_on<C: Ciphersuite>(
         let share = shares.get(&identifier).ok_or(BackupError::Rebuilt)?;
         commitment = share.commitment().serialize().map_err(failed)?;
         let scalar = Secret::new(share.signing_share().serialize());
-        pieces.push(SeedPhrase::from_entropy(&scalar).map_err(|error| BackupError::Share(error.to_string()))?);
+        pieces.push(
+            SeedPhrase::from_entropy(&scalar)
+                .map_err(|error| BackupError::Share(error.to_string()))?,
+        );
     }
     Ok(Split { pieces, commitment: commitment.into_iter().map(Bytes).collect() })
 }

@@ -10,7 +10,7 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{PersonId, Timestamp, policy::Label, signer::Visited};
-use strongroom_keystore::{KeyStores, HsmConfig};
+use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     identity::{Enrolment, Identity},

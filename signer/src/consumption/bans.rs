@@ -3,7 +3,7 @@
 //! doesn't wait for the log, which the server writes.
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{KeyId, Refusal, ErrorCode, SignerId};
+use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId};
 
 use super::{Consumptions, JournalRecord};
 use crate::journal::JournalError;

@@ -17,12 +17,12 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
-    Bytes, Digest, Head, Refusal, ErrorCode, Timestamp, TransferId, charter::LogResumed,
+    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, charter::LogResumed,
     protocol::SignedHead, wallet::SingleUse,
 };
 
 use crate::{
-    arrivals::{Arrival, KnownArrivals, ArrivalMark},
+    arrivals::{Arrival, ArrivalMark, KnownArrivals},
     journal::{Journal, JournalError},
 };
 
@@ -312,8 +312,9 @@ impl Consumptions {
     /// closed, so its last entries get a mark at once.
     fn head_records(&self, head: Head, is_last: bool) -> Vec<JournalRecord> {
         let mut reading = self.reading();
-        let mark =
-            reading.at.map(|read_at| ArrivalMark { position: head.position.get(), arrived_by: read_at });
+        let mark = reading
+            .at
+            .map(|read_at| ArrivalMark { position: head.position.get(), arrived_by: read_at });
         let is_due = |mark: &ArrivalMark| {
             reading.marked.is_none_or(|last| {
                 // A clock that was set back also needs a new mark.

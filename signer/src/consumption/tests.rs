@@ -3,11 +3,15 @@
 use std::{fs, path::Path};
 
 use strongroom_domain::{
-    Bytes, Digest, Head, KeyId, Position, ErrorCode, SignerId, Timestamp, TransferId, wallet::SingleUse,
+    Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
+    wallet::SingleUse,
 };
 use uuid::Uuid;
 
-use super::{BannedParticipant, Consumed, Consumptions, CosignedTree, FinishedVisit, ArrivalMark, JournalRecord};
+use super::{
+    ArrivalMark, BannedParticipant, Consumed, Consumptions, CosignedTree, FinishedVisit,
+    JournalRecord,
+};
 use crate::{journal::Journal, visit::changes::ApprovalRules};
 
 fn head(position: u64) -> Head {
@@ -144,7 +148,10 @@ fn a_repeated_consumption_is_not_written_again() {
     let records = Journal::open::<JournalRecord>(&path).unwrap().records;
     let count_of = |transfer: u128| {
         let id = TransferId(Uuid::from_u128(transfer));
-        records.iter().filter(|r| matches!(r, JournalRecord::Consumed(c) if c.transfer == id)).count()
+        records
+            .iter()
+            .filter(|r| matches!(r, JournalRecord::Consumed(c) if c.transfer == id))
+            .count()
     };
     assert_eq!((count_of(1), count_of(2)), (2, 1));
 }
@@ -159,7 +166,8 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
         consume(&consumptions, &attempt(1, 1, 7, 10), position);
     }
     consumptions.abstain(given_up).unwrap();
-    let banned = BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
+    let banned =
+        BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
     consumptions.ban(banned).unwrap();
     let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
     consumptions.cosign(&mut consumptions.cosigned(), cosigned.clone(), head(51)).unwrap();

@@ -49,8 +49,8 @@ use super::{
     },
 };
 use crate::threshold::{
-    ByParticipant, CeremonyInput, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round,
-    RoundError, RoundOutcome,
+    ByParticipant, CeremonyInput, CeremonyPlan, ExpectedSenders, Round, RoundError, RoundInput,
+    RoundOutcome, RoundOutput,
 };
 
 const DOMAIN: &[u8] = b"strongroom/dkls23-ceremony/v1\0";

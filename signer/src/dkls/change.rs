@@ -37,7 +37,10 @@ pub(super) enum StartingShare {
 
 impl StartingShare {
     /// Checks the plan against this holder's input.
-    pub(super) fn from_input(input: &CeremonyInput<'_>, plan: &CeremonyPlan) -> Result<Self, RoundError> {
+    pub(super) fn from_input(
+        input: &CeremonyInput<'_>,
+        plan: &CeremonyPlan,
+    ) -> Result<Self, RoundError> {
         // The library needs holders that are numbered without gaps.
         plan.check_without_gaps()?;
         check_repair(plan)?;

@@ -24,7 +24,7 @@ use strongroom_secrets::Secret;
 
 use self::{ceremony::DklsCeremony, share::DklsShare, signing::Signing};
 use crate::threshold::{
-    CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round, RoundError, ThresholdProtocol,
+    CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundOutput, ThresholdProtocol,
 };
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::{
     public::index,
     wire::{ChainCodeOpening, Commitments, Openings, decode},
 };
-use crate::threshold::{ByParticipant, RoundInput, RoundError};
+use crate::threshold::{ByParticipant, RoundError, RoundInput};
 
 /// The openings and commitments of all holders, as the library expects them.
 pub(super) struct AllOpenings {

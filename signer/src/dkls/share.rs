@@ -15,7 +15,7 @@ use super::{
     public::{DklsPublic, compressed, index},
     wire::{decode, encode_secret},
 };
-use crate::threshold::{KeyShare, RoundOutput, Round, RoundError, SigningSession};
+use crate::threshold::{KeyShare, Round, RoundError, RoundOutput, SigningSession};
 
 /// A share with the key's public data. Its memory is wiped when it is dropped.
 pub(super) struct DklsShare {

@@ -28,7 +28,7 @@ use super::{
     wire::{decode, encode_secret},
 };
 use crate::threshold::{
-    ByParticipant, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
+    ByParticipant, ExpectedSenders, Round, RoundError, RoundInput, RoundOutcome, RoundOutput,
     SigningPayload, SigningSession,
 };
 

@@ -26,7 +26,7 @@ use super::{
     },
 };
 use crate::threshold::{
-    ByParticipant, RoundInput, RoundError, SigningPayload, SigningSession,
+    ByParticipant, RoundError, RoundInput, SigningPayload, SigningSession,
     tests::harness::{
         Change, Shares, Wire, change, generate, honest, run, session, sign, successes, two_of_three,
     },

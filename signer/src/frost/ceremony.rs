@@ -19,7 +19,8 @@ use strongroom_secrets::Secret;
 
 use super::{FrostShare, Suite};
 use crate::threshold::{
-    ByParticipant, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
+    ByParticipant, CeremonyPlan, ExpectedSenders, Round, RoundError, RoundInput, RoundOutcome,
+    RoundOutput,
 };
 
 pub(super) enum Ceremony<C: Suite> {
@@ -41,7 +42,9 @@ fn blame<C: Suite>(plan: &CeremonyPlan, error: &frost_core::Error<C>) -> RoundEr
 }
 
 impl<C: Suite> Ceremony<C> {
-    pub(super) fn generate(plan: &CeremonyPlan) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
+    pub(super) fn generate(
+        plan: &CeremonyPlan,
+    ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         plan.check_without_gaps()?;
         let count = plan.count();
         let (secret, package) =
@@ -118,5 +121,8 @@ fn deal<C: Suite>(
         private_messages.insert(receiver, Secret::new(bytes));
     }
     let next = Ceremony::Round2 { plan, secret: Box::new(secret), packages };
-    Ok(RoundOutcome::Continue(Box::new(next), RoundOutput { broadcast: Vec::new(), private_messages }))
+    Ok(RoundOutcome::Continue(
+        Box::new(next),
+        RoundOutput { broadcast: Vec::new(), private_messages },
+    ))
 }

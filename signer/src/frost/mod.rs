@@ -31,7 +31,7 @@ use strongroom_secrets::Secret;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use crate::threshold::{
-    CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round, RoundError, SigningSession,
+    CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundOutput, SigningSession,
     ThresholdProtocol,
 };
 use ceremony::Ceremony;

@@ -41,7 +41,8 @@ use super::curve::{
 };
 use super::{FrostShare, Suite};
 use crate::threshold::{
-    ByParticipant, CeremonyPlan, ExpectedSenders, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
+    ByParticipant, CeremonyPlan, ExpectedSenders, Round, RoundError, RoundInput, RoundOutcome,
+    RoundOutput,
 };
 
 pub(super) struct Resharing<C: Ciphersuite> {

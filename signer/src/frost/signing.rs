@@ -11,8 +11,8 @@ use zeroize::Zeroizing;
 
 use super::{FrostShare, Suite, damaged};
 use crate::threshold::{
-    ByParticipant, ExpectedSenders, KeyShare as _, RoundOutput, RoundInput, Round, RoundError,
-    RoundOutcome, SigningPayload, SigningSession,
+    ByParticipant, ExpectedSenders, KeyShare as _, Round, RoundError, RoundInput, RoundOutcome,
+    RoundOutput, SigningPayload, SigningSession,
 };
 
 /// A session after round 1. It waits for the commitments of all signers.

@@ -131,8 +131,10 @@ impl Journal {
             })?;
             records.push(record);
         }
-        let cut = (content.end < bytes.len())
-            .then(|| TornWrite { offset: content.end, bytes: bytes.len().saturating_sub(content.end) });
+        let cut = (content.end < bytes.len()).then(|| TornWrite {
+            offset: content.end,
+            bytes: bytes.len().saturating_sub(content.end),
+        });
         if cut.is_some() {
             let end = u64::try_from(content.end).unwrap_or(u64::MAX);
             file.set_len(end).and_then(|()| file.sync_all()).map_err(io_error("truncate"))?;

@@ -4,7 +4,7 @@ use std::{fs, path::Path, sync::Barrier, thread};
 
 use tempfile::tempdir;
 
-use super::{TornWrite, DRAFT, Journal, JournalError, OpenedJournal, line};
+use super::{DRAFT, Journal, JournalError, OpenedJournal, TornWrite, line};
 
 fn open(path: &Path) -> Result<OpenedJournal<String>, JournalError> {
     Journal::open(path)

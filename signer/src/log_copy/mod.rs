@@ -13,8 +13,8 @@ use std::{
 };
 
 use strongroom_eventlog::{
-    HashChain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
-    export::{ExportError, RawEntry, ExportReader, ExportWriter},
+    ChainError, Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position,
+    export::{ExportError, ExportReader, ExportWriter, RawEntry},
 };
 use strongroom_secrets::{IfExists, write_durably};
 use thiserror::Error;

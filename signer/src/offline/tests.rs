@@ -7,12 +7,12 @@ use bitcoin::{
     absolute::LockTime, consensus::encode, transaction::Version,
 };
 use strongroom_chains::bitcoin::{
-    Chain, Destination, CoinSelection,
+    Chain, CoinSelection, Destination,
     multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType, UnsignedTx, build},
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 use strongroom_secrets::{SealError, Secret, SecretText, hd::SeedPhrase};
 use tempfile::TempDir;

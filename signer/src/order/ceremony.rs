@@ -4,7 +4,7 @@
 //! `multisig.rs` those of multisig wallets.
 
 use strongroom_domain::{
-    Bytes, KeyId, ErrorCode, SignerId,
+    Bytes, ErrorCode, KeyId, SignerId,
     key::{Ceremony, Confirmed, Key},
     protocol::SignerResponse,
     statement,

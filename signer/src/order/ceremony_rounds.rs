@@ -10,9 +10,9 @@ use std::{
 
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, ErrorCode, SignerId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId,
     key::Protocol,
-    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
+    protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
 use strongroom_secrets::{Secret, sync_directory};
 
@@ -25,8 +25,8 @@ use crate::{
     evidence::RequiredPositions,
     shares::ShareName,
     threshold::{
-        self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round,
-        RoundError, RoundOutcome, ThresholdProtocol,
+        self, ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
+        RoundOutcome, RoundOutput, ThresholdProtocol,
     },
 };
 
@@ -131,8 +131,11 @@ impl Signer {
         round: u16,
         encrypted: &[PrivateMessage],
     ) -> Result<SignerResponse, OrderError> {
-        let position =
-            if round == 1 { RequiredPositions::for_ceremony_start } else { RequiredPositions::for_ceremony_rounds };
+        let position = if round == 1 {
+            RequiredPositions::for_ceremony_start
+        } else {
+            RequiredPositions::for_ceremony_rounds
+        };
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
         let protocol = threshold_protocol(plan.protocol)?;
@@ -227,7 +230,10 @@ impl Signer {
                 let message = Bytes(broadcast);
                 ceremony.round = Some(next);
                 ceremony.sent.push((message.clone(), private_messages.clone()));
-                Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped { message, private_messages })))
+                Ok(CeremonyProgress::Sent(Box::new(SignerResponse::Stepped {
+                    message,
+                    private_messages,
+                })))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
             RoundOutcome::PartialSignatures(_) => Err(corrupt("a ceremony ended with signatures")),

@@ -5,9 +5,9 @@
 //! epoch.
 
 use strongroom_domain::{
-    Bytes, KeyId, LogId, Refusal, ErrorCode,
-    key::{ActiveKey, ShareChange, EpochConfirmed},
-    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
+    Bytes, ErrorCode, KeyId, LogId, Refusal,
+    key::{ActiveKey, EpochConfirmed, ShareChange},
+    protocol::{PrivateMessage, SessionPurpose, SignerResponse},
     statement,
 };
 
@@ -20,7 +20,7 @@ use super::{
     messages::unique_session_id,
     refuse,
 };
-use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, Round};
+use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, Round, RoundOutput};
 
 /// A change of shares in which this signer takes part.
 struct OwnChange {
@@ -118,7 +118,10 @@ impl Signer {
         let key_refusal = |refusal: Refusal| Refusal::new(ErrorCode::SignerKey, refusal.reason);
         let active = logged_key(state, key)?.existing().map_err(key_refusal)?;
         if active.epochs_asked < epoch {
-            return refuse(ErrorCode::SignerLogBehind, "this signer's log doesn't contain that change");
+            return refuse(
+                ErrorCode::SignerLogBehind,
+                "this signer's log doesn't contain that change",
+            );
         }
         let change = active.change_under_way(epoch).map_err(key_refusal)?;
         let log = state.charter.in_force()?.log;

@@ -4,11 +4,11 @@
 
 use strongroom_chains::DevicePublicKey;
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, ErrorCode,
+    Bytes, ErrorCode, KeyId, Refusal,
     key::{ActiveKey, KeyScheme, Protocol},
     protocol::SignerResponse,
 };
-use strongroom_keystore::pkcs11::{KeyKind, TimedHsm, HsmError, HsmKey, possession_digest};
+use strongroom_keystore::pkcs11::{HsmError, HsmKey, KeyKind, TimedHsm, possession_digest};
 use strongroom_vault::{Vault, VaultError};
 
 use super::{
@@ -131,11 +131,7 @@ impl Signer {
         Ok(Bytes(vault.sign_ed25519(&name, &public, &message)?.to_vec()))
     }
 
-    pub(super) fn sign_in_token(
-        &self,
-        key: HsmKey,
-        message: Vec<u8>,
-    ) -> Result<Bytes, OrderError> {
+    pub(super) fn sign_in_token(&self, key: HsmKey, message: Vec<u8>) -> Result<Bytes, OrderError> {
         Ok(Bytes(self.token()?.run(move |token| token.sign(&key, &message))?))
     }
 }

@@ -28,10 +28,13 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, ErrorCode, SignerId, State, Timestamp, TransferId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId, State, Timestamp, TransferId,
     key::Key,
     policy::Label,
-    protocol::{LogEntry, SignerRequest, PrivateMessage, SignerResponse, SignedHead, SignerBroadcast, SessionPurpose},
+    protocol::{
+        LogEntry, PrivateMessage, SessionPurpose, SignedHead, SignerBroadcast, SignerRequest,
+        SignerResponse,
+    },
     signer::ProgramReport,
     transfer::Transfer,
 };
@@ -213,7 +216,9 @@ impl Signer {
                 let encrypted = private_messages.as_slice();
                 self.step(work, RoundMessages { session: &session, round, broadcasts, encrypted })
             }
-            SignerRequest::Cosign { old, proof, checkpoint } => self.cosign(old, &proof, &checkpoint),
+            SignerRequest::Cosign { old, proof, checkpoint } => {
+                self.cosign(old, &proof, &checkpoint)
+            }
             SignerRequest::Checkpoint { checkpoint } => self.cover(&checkpoint),
         };
         match result {
@@ -240,15 +245,25 @@ impl Signer {
     }
 
     /// Does this signer's part of a round of a ceremony, a proof or a signing session.
-    fn step(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<SignerResponse, OrderError> {
+    fn step(
+        &self,
+        work: SessionPurpose,
+        messages: RoundMessages<'_>,
+    ) -> Result<SignerResponse, OrderError> {
         let RoundMessages { round, encrypted, .. } = messages;
         match work {
-            SessionPurpose::Ceremony { key } if self.is_multisig(key) => self.multisig_round(key, round),
+            SessionPurpose::Ceremony { key } if self.is_multisig(key) => {
+                self.multisig_round(key, round)
+            }
             SessionPurpose::Ceremony { key } => self.generate_share(key, round, encrypted),
-            SessionPurpose::Change { key, epoch } => self.change_share(key, epoch, round, encrypted),
+            SessionPurpose::Change { key, epoch } => {
+                self.change_share(key, epoch, round, encrypted)
+            }
             SessionPurpose::Proof { key, epoch } => self.prove_key(key, epoch, messages),
             SessionPurpose::Reserves { key, epoch } => self.prove_wallet(key, epoch, messages),
-            SessionPurpose::Attempt { transfer, attempt } => self.sign_in_rounds(transfer, attempt, messages),
+            SessionPurpose::Attempt { transfer, attempt } => {
+                self.sign_in_rounds(transfer, attempt, messages)
+            }
         }
     }
 

@@ -4,18 +4,21 @@
 //! it, and signs.
 
 use strongroom_chains::{
-    Sender, DevicePublicKey,
+    DevicePublicKey, Sender,
     bitcoin::Chain,
-    bitcoin::multisig::{KeyExpression, PartialSignatures, InputPayload, CosignerSet, ScriptType, UnsignedTx, shape_of},
+    bitcoin::multisig::{
+        CosignerSet, InputPayload, KeyExpression, PartialSignatures, ScriptType, UnsignedTx,
+        shape_of,
+    },
     spend_proof::{digest, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, ErrorCode, SignerId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId,
     key::{ActiveKey, Ceremony, Key},
     protocol::SignerResponse,
     transfer::Attempts,
 };
-use strongroom_keystore::pkcs11::{KeyKind, HsmKey};
+use strongroom_keystore::pkcs11::{HsmKey, KeyKind};
 
 use super::{
     OrderError, Signer, corrupt, device::challenge, invalid_signature, raw_signature, refuse,
@@ -56,9 +59,16 @@ impl Signer {
 
     /// Does this signer's part of a multisig key's ceremony. In round 1 it publishes its own key,
     /// in round 2 it confirms the descriptor.
-    pub(super) fn multisig_round(&self, key: KeyId, round: u16) -> Result<SignerResponse, OrderError> {
-        let position =
-            if round == 1 { RequiredPositions::for_ceremony_start } else { RequiredPositions::for_ceremony_rounds };
+    pub(super) fn multisig_round(
+        &self,
+        key: KeyId,
+        round: u16,
+    ) -> Result<SignerResponse, OrderError> {
+        let position = if round == 1 {
+            RequiredPositions::for_ceremony_start
+        } else {
+            RequiredPositions::for_ceremony_rounds
+        };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
         let Some(shape) = shape_of(ceremony.plan.protocol) else {
             return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
@@ -70,7 +80,10 @@ impl Signer {
                 Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, shape, &ceremony),
-            _ => refuse(ErrorCode::SignerProtocol, format!("a multisig ceremony has no round {round}")),
+            _ => refuse(
+                ErrorCode::SignerProtocol,
+                format!("a multisig ceremony has no round {round}"),
+            ),
         }
     }
 
@@ -81,10 +94,14 @@ impl Signer {
         ceremony: &Ceremony,
     ) -> Result<SignerResponse, OrderError> {
         let Some(published) = ceremony.rounds.get(&1) else {
-            return refuse(ErrorCode::SignerLogBehind, "the first round is not complete in the log");
+            return refuse(
+                ErrorCode::SignerLogBehind,
+                "the first round is not complete in the log",
+            );
         };
         let places = CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
-        let places = places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
+        let places =
+            places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
         if !self.uses_token(key, shape) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
@@ -162,7 +179,10 @@ impl Signer {
     }
 
     /// Signs an attempt that is recorded as consumed.
-    pub(super) fn cosign_payment(&self, checked: &CheckedAttempt) -> Result<SignerResponse, OrderError> {
+    pub(super) fn cosign_payment(
+        &self,
+        checked: &CheckedAttempt,
+    ) -> Result<SignerResponse, OrderError> {
         let chain = Chain::for_network(checked.network).ok();
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());

@@ -8,9 +8,9 @@ use strongroom_chains::{
     spend_proof::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
-    AddressPath, KeyId, Network, Refusal, ErrorCode, State,
-    key::{ActiveKey, KeyScheme, Key, PossessionStatus},
-    protocol::{SignerResponse, SessionPurpose},
+    AddressPath, ErrorCode, KeyId, Network, Refusal, State,
+    key::{ActiveKey, Key, KeyScheme, PossessionStatus},
+    protocol::{SessionPurpose, SignerResponse},
     statement,
 };
 
@@ -34,7 +34,8 @@ impl Signer {
             if active.epoch != epoch {
                 return refuse(format!("the key uses the shares of epoch {}", active.epoch));
             }
-            if matches!(active.proof, PossessionStatus::Given { epoch: proven } if proven == epoch) {
+            if matches!(active.proof, PossessionStatus::Given { epoch: proven } if proven == epoch)
+            {
                 return refuse("these shares are already proven".to_owned());
             }
             let log = state.charter.in_force()?.log;
@@ -45,7 +46,12 @@ impl Signer {
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Shares, _) => {
                 let payload = payload(active.plan.protocol, epoch, &text);
-                self.prove_in_rounds(&active, SessionPurpose::Proof { key, epoch }, payload, messages)
+                self.prove_in_rounds(
+                    &active,
+                    SessionPurpose::Proof { key, epoch },
+                    payload,
+                    messages,
+                )
             }
             (KeyScheme::Whole, 1) => {
                 let signatures = vec![self.sign_in_device(&active, digest(&text).to_vec())?];
@@ -79,15 +85,20 @@ impl Signer {
                 Refusal::new(ErrorCode::SignerKey, reason)
             })
         };
-        let (active, (network, text)) = self.key_to_prove(key, RequiredPositions::for_reserves, statement)?;
+        let (active, (network, text)) =
+            self.key_to_prove(key, RequiredPositions::for_reserves, statement)?;
         let sender = Sender { network, key: &active, from: AddressPath::OWN };
-        let unsignable = |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
+        let unsignable =
+            |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
         match (active.plan.protocol.scheme(), messages.round) {
-            (KeyScheme::Shares, _) => {
-                self.prove_in_rounds(&active, SessionPurpose::Reserves { key, epoch }, payload, messages)
-            }
+            (KeyScheme::Shares, _) => self.prove_in_rounds(
+                &active,
+                SessionPurpose::Reserves { key, epoch },
+                payload,
+                messages,
+            ),
             (KeyScheme::Whole, 1) => {
                 let signature = self.sign_in_device(&active, payload.message)?;
                 form.assemble_message(sender, &text, &raw_signature(&signature)?)

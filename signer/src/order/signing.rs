@@ -6,7 +6,7 @@ use std::sync::RwLockWriteGuard;
 
 use strongroom_chains::{ConflictSet, SigningPayload};
 use strongroom_domain::{
-    Intent, Refusal, ErrorCode, Timestamp, TransferId,
+    ErrorCode, Intent, Refusal, Timestamp, TransferId,
     audit::VerifiedState,
     key::{KeyScheme, Protocol},
     protocol::SignerResponse,

@@ -9,9 +9,9 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, KeyId, Refusal, ErrorCode, SignerId, TransferId,
+    Bytes, ErrorCode, KeyId, Refusal, SignerId, TransferId,
     key::ActiveKey,
-    protocol::{SignerResponse, SignerBroadcast, SessionPurpose},
+    protocol::{SessionPurpose, SignerBroadcast, SignerResponse},
 };
 use strongroom_secrets::Secret;
 
@@ -24,7 +24,7 @@ use crate::{
     check::CheckedAttempt,
     consumption::BannedParticipant,
     threshold::{
-        self, ByParticipant, KeyShare, RoundOutput, RoundInput, Round, RoundError, RoundOutcome,
+        self, ByParticipant, KeyShare, Round, RoundError, RoundInput, RoundOutcome, RoundOutput,
         SigningPayload, SigningSession,
     },
 };
@@ -132,7 +132,11 @@ fn target(work: SessionPurpose) -> Target {
     }
 }
 
-fn context<'a>(work: SessionPurpose, session: &'a Bytes, active: &'a ActiveKey) -> SessionContext<'a> {
+fn context<'a>(
+    work: SessionPurpose,
+    session: &'a Bytes,
+    active: &'a ActiveKey,
+) -> SessionContext<'a> {
     SessionContext { work, session, protocol: active.plan.protocol, holders: &active.holders }
 }
 
@@ -161,8 +165,9 @@ impl Signer {
         }
         let waiting = self.take_waiting(work, messages)?;
         let current = self.check_attempt(&self.follower(), transfer, attempt)?;
-        let is_same =
-            |earlier: &CheckedAttempt| earlier.bytes == current.bytes && earlier.active == current.active;
+        let is_same = |earlier: &CheckedAttempt| {
+            earlier.bytes == current.bytes && earlier.active == current.active
+        };
         if !waiting.checked.as_ref().is_some_and(is_same) {
             return refuse(ErrorCode::SignerProtocol, "the session belongs to another attempt");
         }
@@ -197,7 +202,11 @@ impl Signer {
         self.continue_session(waiting, messages)
     }
 
-    fn require_new(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<(), OrderError> {
+    fn require_new(
+        &self,
+        work: SessionPurpose,
+        messages: RoundMessages<'_>,
+    ) -> Result<(), OrderError> {
         if messages.session.as_slice().len() != SESSION_BYTES {
             return refuse(ErrorCode::SignerProtocol, "a session's id must have 16 bytes");
         }
@@ -210,10 +219,16 @@ impl Signer {
         Ok(())
     }
 
-    fn take_waiting(&self, work: SessionPurpose, messages: RoundMessages<'_>) -> Result<Waiting, OrderError> {
+    fn take_waiting(
+        &self,
+        work: SessionPurpose,
+        messages: RoundMessages<'_>,
+    ) -> Result<Waiting, OrderError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
-            None => refuse(ErrorCode::SignerProtocol, "this session has no such round: begin a new one"),
+            None => {
+                refuse(ErrorCode::SignerProtocol, "this session has no such round: begin a new one")
+            }
         }
     }
 
@@ -233,7 +248,10 @@ impl Signer {
         let numbers: Option<BTreeSet<u16>> =
             signers.iter().map(|signer| context.number(*signer)).collect();
         let Some(numbers) = numbers else {
-            return refuse(ErrorCode::SignerProtocol, "a signer is named that has no share of the key");
+            return refuse(
+                ErrorCode::SignerProtocol,
+                "a signer is named that has no share of the key",
+            );
         };
         let id = unique_session_id(work, session);
         let verifies_own_part = self.may_be_accused(work);

@@ -8,11 +8,11 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, PersonId, Refusal, ErrorCode, State, Timestamp, TransferId,
+    Bytes, ErrorCode, PersonId, Refusal, State, Timestamp, TransferId,
     charter::Role,
     check_trusted, granted_call,
     policy::Label,
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::Visited,
     statement,
     transfer::{Attempts, BatchPayout, ReturnPurpose, Transfer, TransferRequest},
@@ -107,7 +107,8 @@ impl Signer {
         while let Some(order) = orders.pop_front() {
             let reply = self.carry_out_with_custodians(&order, &visitors.custodians, screen)?;
             let Some(reply) = reply else { continue };
-            if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) = (&order, &reply)
+            if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
+                (&order, &reply)
                 && refusal.rule == ErrorCode::CustodianRefused
             {
                 // Otherwise the transfer could only end after another visit.

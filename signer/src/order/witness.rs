@@ -5,7 +5,7 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_domain::{Refusal, ErrorCode, charter::CharterInForce, protocol::SignerResponse};
+use strongroom_domain::{ErrorCode, Refusal, charter::CharterInForce, protocol::SignerResponse};
 use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
     witness::accept,
@@ -38,7 +38,9 @@ impl Signer {
         let log = charter.log_verifier().map_err(unusable)?;
         let accepted = match accept(previous, &log, &request) {
             Ok(accepted) => accepted,
-            Err(WitnessRefusal::Conflict { size }) => return Ok(SignerResponse::WitnessConflict { size }),
+            Err(WitnessRefusal::Conflict { size }) => {
+                return Ok(SignerResponse::WitnessConflict { size });
+            }
             // The log's two keys signed it, but it is another history than this signer's.
             Err(error @ WitnessRefusal::Inconsistent(_)) if is_fork(&follower, &request) => {
                 return refuse(ErrorCode::SignerLogFork, error.to_string());

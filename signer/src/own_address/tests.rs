@@ -6,7 +6,7 @@ use strongroom_chains::frost::{GroupKey, KeyPath};
 use strongroom_domain::{
     Branch, Bytes, ProposalId,
     key::{CeremonyPlan, PossessionStatus, Protocol},
-    wallet::{Addresses, UtxoSet, DerivedAddress, Funds, Tier},
+    wallet::{Addresses, DerivedAddress, Funds, Tier, UtxoSet},
 };
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;

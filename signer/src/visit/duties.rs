@@ -6,8 +6,8 @@
 
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
-    key::{ActiveKey, Ceremony, KeyScheme, Key, PossessionStatus},
-    protocol::{SignerRequest, SessionPurpose},
+    key::{ActiveKey, Ceremony, Key, KeyScheme, PossessionStatus},
+    protocol::{SessionPurpose, SignerRequest},
     statement,
     transfer::{Attempts, Transfer},
 };

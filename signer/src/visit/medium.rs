@@ -5,7 +5,7 @@
 use std::io::{self, BufRead, Read as _};
 
 use strongroom_domain::{
-    Position, Refusal, ErrorCode,
+    ErrorCode, Position, Refusal,
     protocol::{LogEntry, SignerRequest, SignerResponse},
 };
 use strongroom_eventlog::EntryRef;

@@ -117,7 +117,11 @@ mod tests {
     }
 
     fn phrase(byte: u8) -> String {
-        SeedPhrase::from_entropy(&Secret::new(vec![byte; ENTROPY_BYTES])).unwrap().to_text().expose().to_owned()
+        SeedPhrase::from_entropy(&Secret::new(vec![byte; ENTROPY_BYTES]))
+            .unwrap()
+            .to_text()
+            .expose()
+            .to_owned()
     }
 
     #[test]

@@ -32,8 +32,8 @@ pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
         id: SignerId(file.signer),
         identity_key: file.identity_key.parse().unwrap(),
         sealing_key: file.sealing_key.parse().unwrap(),
-        link: file.link.as_ref().map_or(SignerConnectivity::Offline, |link| SignerConnectivity::Connected {
-            witness_key: link.witness_key.parse().unwrap(),
+        link: file.link.as_ref().map_or(SignerConnectivity::Offline, |link| {
+            SignerConnectivity::Connected { witness_key: link.witness_key.parse().unwrap() }
         }),
         label: None,
         running: None,

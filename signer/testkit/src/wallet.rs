@@ -3,9 +3,9 @@
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
 use strongroom_chains::frost::{GroupKey, KeyPath};
-use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
+use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::transfer::AttemptAuthorised;
-use strongroom_domain::wallet::{AddressDerived, Utxo, Tier};
+use strongroom_domain::wallet::{AddressDerived, Tier, Utxo};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, Network, ProposalId, SignerId, Spends, TransferId, WalletId,

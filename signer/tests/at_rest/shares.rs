@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultKek};
+use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultKek};
 use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret};
 
 use super::{vault::TestVault, write_private};

@@ -15,7 +15,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, Amount, Bytes, ClientId, Command, DepositId, Intent, KeyId, Network,
     ProposalId, SignerId, Spends, TransferId, WalletId,
-    deposit::{BlockRef, DepositSeen, DepositOrigin},
+    deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{
         CeremonyPlan, Confirmed, Cosigner as Device, CosignerProven, Protocol, Proven,
         RoundPublished,
@@ -24,7 +24,7 @@ use strongroom_domain::{
     protocol::SignerResponse,
     statement,
     transfer::AttemptAuthorised,
-    wallet::{AddressDerived, Utxo, Tier},
+    wallet::{AddressDerived, Tier, Utxo},
 };
 use strongroom_domain_testkit::{
     TestLedger,

@@ -67,8 +67,11 @@ fn an_older_checkpoint_is_not_cosigned_again() {
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
     assert_eq!(ask(&signer, &old.cosign(0)), SignerResponse::WitnessConflict { size });
-    let older =
-        SignerRequest::Cosign { old: size, proof: Vec::new(), checkpoint: old.checkpoint().to_string() };
+    let older = SignerRequest::Cosign {
+        old: size,
+        proof: Vec::new(),
+        checkpoint: old.checkpoint().to_string(),
+    };
     refused(&ask(&signer, &older), ErrorCode::SignerCheckpoint);
 }
 
@@ -83,7 +86,10 @@ fn a_fork_is_not_cosigned() {
     refused(&ask(&signer, &fork.cosign(0)), ErrorCode::SignerLogFork);
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
-    refused(&ask(&signer, &order(size, &fork, fork.checkpoint().to_string())), ErrorCode::SignerLogFork);
+    refused(
+        &ask(&signer, &order(size, &fork, fork.checkpoint().to_string())),
+        ErrorCode::SignerLogFork,
+    );
     home.ledger.grow(1);
     cosigned({
         follow(&signer, &home.ledger);

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use strongroom_domain::{
     Bytes, ErrorCode, Timestamp,
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 
@@ -31,14 +31,23 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
-    assert_eq!(ask(&signer, &SignerRequest::Checkpoint { checkpoint }), SignerResponse::Covered { size });
+    assert_eq!(
+        ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
+        SignerResponse::Covered { size }
+    );
     goes_ahead(&ask(&signer, &order));
     // An older checkpoint does not reduce what is covered.
-    assert_eq!(ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }), SignerResponse::Covered { size });
+    assert_eq!(
+        ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
+        SignerResponse::Covered { size }
+    );
     // A later entry needs another checkpoint.
     let later = home.ledger.request_key(home.me);
     follow(&signer, &home.ledger);
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key: later }), ErrorCode::SignerNotCovered);
+    refused(
+        &ask(&signer, &SignerRequest::BeginCeremony { key: later }),
+        ErrorCode::SignerNotCovered,
+    );
     goes_ahead(&ask(&signer, &order));
 }
 
@@ -122,7 +131,10 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     let signer = home.reader();
     for witnesses in [0, 1] {
         let checkpoint = home.ledger.witnessed_by(witnesses);
-        refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), ErrorCode::SignerCheckpoint);
+        refused(
+            &ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
+            ErrorCode::SignerCheckpoint,
+        );
     }
     // The signer's own cosignature counts as one. The same one twice counts once.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
@@ -137,7 +149,8 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     let twice = SignerRequest::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
     refused(&ask(&signer, &twice), ErrorCode::SignerCheckpoint);
     refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
-    let enough = SignerRequest::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
+    let enough =
+        SignerRequest::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
     assert_eq!(ask(&signer, &enough), SignerResponse::Covered { size: home.ledger.size() });
 }
 

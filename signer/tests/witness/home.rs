@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{
-    Digest, Head, ErrorCode, SignerId, Timestamp,
-    charter::{self, CharterText, SignerConnectivity, Role, WitnessAlgorithm},
+    Digest, ErrorCode, Head, SignerId, Timestamp,
+    charter::{self, CharterText, Role, SignerConnectivity, WitnessAlgorithm},
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
@@ -52,7 +52,8 @@ fn offline_identity(
 /// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
 /// approver and a key custodian.
 fn charter(me: &Enrolment) -> CharterText {
-    let other = charter::Enrolment { link: SignerConnectivity::Offline, ..simulated_signer(cold::OTHER) };
+    let other =
+        charter::Enrolment { link: SignerConnectivity::Offline, ..simulated_signer(cold::OTHER) };
     let mut charter = charter_for(LOG, vec![enrollment(me), other], cold::policy());
     charter.people.iter_mut().find(|user| user.id == ANN).unwrap().roles.insert(Role::KeyCustodian);
     charter.witnessing.outside = vec![
@@ -174,13 +175,19 @@ pub(crate) fn head(signer: &Signer) -> Head {
 
 /// Sends the entries of `ledger` that the signer lacks.
 pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
-    ask(signer, &SignerRequest::Extend { entries: ledger.after(head(signer).position), signed_head: None })
+    ask(
+        signer,
+        &SignerRequest::Extend { entries: ledger.after(head(signer).position), signed_head: None },
+    )
 }
 
 #[track_caller]
 pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
     let reply = push(signer, ledger);
-    assert!(matches!(reply, SignerResponse::Status { head, .. } if head == ledger.state.head), "{reply:?}");
+    assert!(
+        matches!(reply, SignerResponse::Status { head, .. } if head == ledger.state.head),
+        "{reply:?}"
+    );
 }
 
 #[track_caller]

@@ -6,7 +6,7 @@
 use std::fs;
 
 use strongroom_domain::{
-    Command, Digest, Head, Position, ErrorCode, TransferId,
+    Command, Digest, ErrorCode, Head, Position, TransferId,
     charter::LogResumed,
     protocol::{SignerRequest, SignerResponse},
 };
@@ -82,7 +82,10 @@ fn a_log_resumes_where_its_quorum_decided() {
     cosigned(ask(&signer, &ledger.cosign(0)));
     // Cosignatures of the abandoned history don't count, because the log's name has changed.
     let given_up = home.ledger.witnessed_by(2);
-    refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }), ErrorCode::SignerCheckpoint);
+    refused(
+        &ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }),
+        ErrorCode::SignerCheckpoint,
+    );
     refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
     let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) });
     assert_eq!(covered, SignerResponse::Covered { size: ledger.size() });

@@ -4,15 +4,16 @@ use std::fs;
 
 use strongroom_chains::bitcoin::{
     Chain,
-    multisig::{PartialSignatures, CosignerSet, UnsignedTx},
+    multisig::{CosignerSet, PartialSignatures, UnsignedTx},
 };
 use strongroom_domain::{
-    Bytes, Command, FreezeId, KeyId, Network, PersonId, ProposalId, ErrorCode, Timestamp, TransferId,
+    Bytes, Command, ErrorCode, FreezeId, KeyId, Network, PersonId, ProposalId, Timestamp,
+    TransferId,
     charter::{PeopleChange, Role},
     freeze::{self, FreezeScope},
-    policy::{Delay, RuleEffect, LimitPer, Velocity, VelocityLimit},
+    policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::{Quarantined, Visited},
     wallet::Utxo,
 };
@@ -130,7 +131,8 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
         cold::record(&mut home.ledger, key, home.me, &reply);
     }
     let visited = visit(&home, TWO, "").0.unwrap();
-    let SignerResponse::Signatures { signatures } = answer(&visited, SessionPurpose::Proof { key, epoch: 1 }, 1)
+    let SignerResponse::Signatures { signatures } =
+        answer(&visited, SessionPurpose::Proof { key, epoch: 1 }, 1)
     else {
         panic!("no proof")
     };
@@ -183,7 +185,8 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     }
     let state = &home.ledger.state;
     let attempts = state.transfers[&transfer].attempts().unwrap();
-    let places = CosignerSet::from_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
+    let places =
+        CosignerSet::from_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
     let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&visited, transfer).unwrap();

@@ -397,7 +397,9 @@ impl Heist {
         let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN])?);
         let reference = label(&format!("trade-{}", self.random.r#gen::<u32>()));
         let [from, to] = accounts.map(|account| [(account, amount)].into());
-        self.propose(Booking { reference, ordered: Date::from_timestamp(self.past.now), from, to }.into());
+        self.propose(
+            Booking { reference, ordered: Date::from_timestamp(self.past.now), from, to }.into(),
+        );
         Some(())
     }
 

@@ -7,7 +7,7 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
     ProposalId, State, TransferId, WalletId, can_answer,
     charter::ServiceAccountSignature,
-    deposit::{BlockRef, Deposit, DepositSeen, DepositOrigin},
+    deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
     fact_content, missing_observers,
     observation::{ChainFact, Observation},
     proposal::{Proposal, Subject},
@@ -114,8 +114,11 @@ impl Heist {
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
         if self.cast.has(Safeguard::Programs) || self.one_in(4) {
             let reference = label(&format!("order-{}", self.random.r#gen::<u32>()));
-            intent.transfer =
-                TransferId::ordered(intent.account, &reference, Date::from_timestamp(self.past.now));
+            intent.transfer = TransferId::ordered(
+                intent.account,
+                &reference,
+                Date::from_timestamp(self.past.now),
+            );
             intent.reference = Some(reference);
         }
         self.past.payouts.push(intent.clone());
@@ -484,8 +487,11 @@ impl Heist {
             if missing_observers(&self.log().state, fact) == 0 {
                 break;
             }
-            let mut signed =
-                ServiceAccountSignature { machine: observer.id, at: self.date(), signature: Bytes::default() };
+            let mut signed = ServiceAccountSignature {
+                machine: observer.id,
+                at: self.date(),
+                signature: Bytes::default(),
+            };
             let text = statement::observation(cast.log, &signed, &contents);
             let observation =
                 |signed| Command::Observe(Observation { facts: [fact].into(), signed });

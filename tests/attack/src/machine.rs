@@ -106,7 +106,12 @@ impl SimulatedSigner {
     }
 
     /// Delivers an order while the signer's clock shows `now`.
-    pub(crate) fn answer(&mut self, order: &[u8], genesis: Digest, now: Timestamp) -> SignerResponse {
+    pub(crate) fn answer(
+        &mut self,
+        order: &[u8],
+        genesis: Digest,
+        now: Timestamp,
+    ) -> SignerResponse {
         CLOCK.set(now);
         let signer = self.running.get_or_insert_with(|| start(self.folder.path(), genesis));
         let reply = serde_json::from_slice(&signer.answer(order)).unwrap();

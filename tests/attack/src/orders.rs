@@ -8,9 +8,9 @@ use strongroom_chains::{
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
-    Bytes, Head, ErrorCode, Spends, Timestamp, TransferId,
+    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId,
     key::ActiveKey,
-    protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose},
+    protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
     statement,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
@@ -352,8 +352,9 @@ impl Heist {
     pub(crate) fn sign(&mut self, attempts: &Attempts) -> Option<()> {
         let log = self.log();
         let transfer = attempts.request.intent.transfer;
-        let context =
-            WalletContext::from_state(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
+        let context = WalletContext::from_state(&log.state, attempts.request.intent.wallet)
+            .ok()?
+            .paying(&attempts.request);
         let mut signers: Vec<_> =
             attempts.current.signers.iter().filter_map(|id| self.cast.index_of(*id)).collect();
         // Honest signers come first, because the stolen one needn't work if they refuse.

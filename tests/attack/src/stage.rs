@@ -11,15 +11,15 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
-    charter::{Enrolment, ServiceAccount, PeopleChange, Person, Role},
+    charter::{Enrolment, PeopleChange, Person, Role, ServiceAccount},
     clearance::ScreeningCheck,
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
-        Allowlist, Approvals, Cleared, Delay, RuleEffect, Destination, LimitPer, Policy, PolicyRule,
-        Requirement, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
+        Allowlist, Approvals, Cleared, Delay, Destination, LimitPer, Policy, PolicyRule,
+        Requirement, RuleEffect, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
     },
     proposal::Subject,
-    protocol::{SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerResponse},
     statement,
     wallet::{AddressDerived, Tier},
 };
@@ -488,7 +488,13 @@ impl Heist {
             self.witness();
             (0..3).for_each(|signer| self.cover(signer));
             let order = |signer| {
-                self.round_order(signer, SessionPurpose::Ceremony { key }, &Bytes::default(), round, &post)
+                self.round_order(
+                    signer,
+                    SessionPurpose::Ceremony { key },
+                    &Bytes::default(),
+                    round,
+                    &post,
+                )
             };
             let orders = [0, 1, 2].map(order);
             post = RoundPost::default();
@@ -518,7 +524,8 @@ impl Heist {
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
         let text = statement::spend_proof(self.cast.log, key, 1, &active.public_key);
-        let rounds = self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
+        let rounds =
+            self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
         let signatures =
             combine(PublicKey::from(active), &[spend_proof::payload(protocol, 1, &text)], &rounds)
                 .unwrap();

@@ -4,7 +4,7 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_rlp::Decodable as _;
 use rand::{Rng as _, seq::SliceRandom as _};
 use strongroom_chains::{
-    WalletContext, TxParams, StuckTransfer,
+    StuckTransfer, TxParams, WalletContext,
     bitcoin::{self as utxo, CoinSelection},
     ethereum::{self, Gas, MIN_GAS},
     family, planner,
@@ -15,10 +15,10 @@ use strongroom_domain::{
     observation::ChainFact,
     proposal::{Abandon, RaiseFeeCap},
     transfer::{
-        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer, MoveRequested,
-        ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
+        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer,
+        MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
     },
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 use crate::{
@@ -153,7 +153,8 @@ impl Heist {
         let log = self.log();
         let transfer = request.intent.transfer;
         let attempts = log.state.transfers.get(&transfer).and_then(Transfer::attempts);
-        let context = WalletContext::from_state(&log.state, request.intent.wallet).ok()?.paying(request);
+        let context =
+            WalletContext::from_state(&log.state, request.intent.wallet).ok()?.paying(request);
         let (unsigned, fee, spends) = if self.cast.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
         } else {

@@ -11,8 +11,8 @@ use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
 use strongroom_sandbox::journey::Payment;
 use strongroom_store::{
-    Append, AppendLog as _, Idempotency, LogLocation, StoreOptions, Position, RawOutcome, RawRow,
-    ReadLog as _, SqliteAudit, SqliteLog,
+    Append, AppendLog as _, Idempotency, LogLocation, Position, RawOutcome, RawRow, ReadLog as _,
+    SqliteAudit, SqliteLog, StoreOptions,
 };
 use strongroom_store_testkit::BlockingAudit as _;
 use strongroom_store_testkit::postgres::Cluster;

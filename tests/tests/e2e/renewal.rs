@@ -5,8 +5,8 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 use strongroom_commands::{checkpoints::CheckpointSigner as _, signers::HeadSigner as _};
 use strongroom_domain::{
-    Bytes, Network, ErrorCode,
-    protocol::{SignerRequest, SignerResponse, SignedHead},
+    Bytes, ErrorCode, Network,
+    protocol::{SignedHead, SignerRequest, SignerResponse},
     statement,
 };
 use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
@@ -82,7 +82,11 @@ fn export_reserves_again(strongroom: &Deployment) {
 }
 
 /// Signs the newest checkpoint's tree with the stolen keys, and asks a signer to cosign that.
-fn cosign_as_thief(strongroom: &Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) -> SignerResponse {
+fn cosign_as_thief(
+    strongroom: &Deployment,
+    keys: &OpenLogKeys,
+    policy: &WitnessPolicy,
+) -> SignerResponse {
     let saved = fs::read_to_string(strongroom.server.data.join("checkpoint")).unwrap();
     let note: Note = saved.parse().unwrap();
     let newest: Checkpoint = note.text().parse().unwrap();

@@ -7,7 +7,7 @@
 use serde_json::json;
 use strongroom_chains::{Estimate, SignedTx, solana::receipt};
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::SingleUse};
-use strongroom_rpc::{ChainNode as _, RejectionReason, BroadcastOutcome};
+use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::SPL;
@@ -202,7 +202,9 @@ fn a_real_validator_refuses_to_pay_twice() {
     };
     let refusal = |raw: &[u8]| match submit(raw) {
         BroadcastOutcome::Rejected(rejection) => rejection.reason,
-        BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown => panic!("the node has taken it"),
+        BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown => {
+            panic!("the node has taken it")
+        }
     };
 
     assert_eq!(submit(&raw), BroadcastOutcome::AlreadyKnown);

@@ -9,7 +9,8 @@ use std::time::Duration;
 use strongroom_commands::Bus;
 use strongroom_commands::ceremony::Ceremonies;
 use strongroom_commands::checkpoints::{
-    CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, Policy, CheckpointSettings,
+    CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
+    Checkpoints, Policy,
 };
 use strongroom_commands::proof::Proofs;
 use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};

@@ -53,7 +53,9 @@ fn ethereum_block(number: u64, address: &Address, is_complete: bool) -> Value {
 pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
     let parameter = &request["params"][0];
     let result = match request["method"].as_str().unwrap() {
-        "eth_chainId" => json!(format!("{:#x}", ethereum::Chain::for_network(ETHEREUM).unwrap().id)),
+        "eth_chainId" => {
+            json!(format!("{:#x}", ethereum::Chain::for_network(ETHEREUM).unwrap().id))
+        }
         "eth_getBlockByNumber" if parameter == "latest" => ethereum_block(4, address, false),
         "eth_getBlockByNumber" => {
             let number = parameter.as_str().unwrap().trim_start_matches("0x");
@@ -85,7 +87,10 @@ pub(crate) struct CoreNode {
 
 impl CoreNode {
     pub(crate) fn of(network: Network) -> Self {
-        Self { chain: bitcoin::Chain::for_network(network).unwrap(), transactions: Mutex::default() }
+        Self {
+            chain: bitcoin::Chain::for_network(network).unwrap(),
+            transactions: Mutex::default(),
+        }
     }
 
     pub(crate) fn count(&self) -> usize {

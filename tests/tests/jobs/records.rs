@@ -32,7 +32,7 @@ use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::ServerState;
-use strongroom_store::{BoxFuture, LogLocation, StoreOptions, ReadLog as _};
+use strongroom_store::{BoxFuture, LogLocation, ReadLog as _, StoreOptions};
 use strongroom_webhooks::alarms::AlarmBoard;
 use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 

@@ -11,8 +11,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
 use strongroom_domain::charter::{Enrolment, SignerConnectivity, TlsPublicKey};
-use strongroom_domain::protocol::{SignerRequest, SignerResponse, SessionPurpose};
-use strongroom_domain::{Bytes, Digest, Refusal, ErrorCode, SignerId};
+use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
+use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Sealer;
 use strongroom_signer::identity::Identity;
@@ -52,7 +52,9 @@ impl NewSigner {
             id: SignerId(identity.signer()),
             identity_key: Bytes(identity.identity_key().to_vec()),
             sealing_key: Bytes(identity.sealing().public().to_bytes().to_vec()),
-            link: SignerConnectivity::Connected { witness_key: Bytes(identity.witness_key().to_vec()) },
+            link: SignerConnectivity::Connected {
+                witness_key: Bytes(identity.witness_key().to_vec()),
+            },
             label: None,
             running: None,
         }
@@ -144,14 +146,19 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
     let answering = async { signer.answer(&body) };
     let answer = match order {
         // No job asks for these. The connection keeps its signer up to date with them.
-        SignerRequest::Status | SignerRequest::Extend { .. } | SignerRequest::Read { .. } | SignerRequest::Checkpoint { .. } => {
-            answering.await
-        }
-        SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. } if faults.refuses_reserves() => {
+        SignerRequest::Status
+        | SignerRequest::Extend { .. }
+        | SignerRequest::Read { .. }
+        | SignerRequest::Checkpoint { .. } => answering.await,
+        SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. }
+            if faults.refuses_reserves() =>
+        {
             let refusal = Refusal::new(ErrorCode::SignerKey, REFUSAL);
             serde_json::to_vec(&SignerResponse::Refused(refusal)).unwrap()
         }
-        SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. } if faults.spoils_part() => {
+        SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. }
+            if faults.spoils_part() =>
+        {
             let mut reply: SignerResponse = serde_json::from_slice(&answering.await).unwrap();
             let SignerResponse::Stepped { message, .. } = &mut reply else { panic!("{reply:?}") };
             // A flipped bit could cancel out with that of another signer.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_chains::{
-    self as chains, Estimate, PlannedTx, TxParams, SignedTx, SigningPayload, ethereum, planner,
+    self as chains, Estimate, PlannedTx, SignedTx, SigningPayload, TxParams, ethereum, planner,
 };
 use strongroom_commands::deposits::Blocks;
 use strongroom_commands::moves::Moves;
@@ -343,7 +343,8 @@ impl SignedTransfer {
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let transfer = bus.withdraw(&wallet, 1_000, 210_000).await;
         let gas = ethereum::MIN_GAS;
-        let fees = ethereum::EthereumTxParams { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
+        let fees =
+            ethereum::EthereumTxParams { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
         let fee = authorise(&bus, transfer, &TxParams::new(&fees)).await.fee;
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
@@ -380,7 +381,13 @@ fn submit(network: Network, node: &Node, bus: &Bus, worker: &mut Worker) {
     let nodes = client(network, node.address);
     node.watch(&nodes, bus, worker);
     let (signers, checkpoints) = unreachable_signers(bus);
-    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
+    worker.start(Transfers::new(
+        bus.clone(),
+        signers,
+        checkpoints,
+        nodes,
+        TransferSettings::default(),
+    ));
 }
 
 /// A transfer that is signed, but not submitted.
@@ -490,7 +497,13 @@ fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
 
         let mut worker = Worker::new(&bus);
         let (signers, checkpoints) = unreachable_signers(&bus);
-        worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
+        worker.start(Transfers::new(
+            bus.clone(),
+            signers,
+            checkpoints,
+            nodes,
+            TransferSettings::default(),
+        ));
         let handle = worker.handle();
         let waiting = || handle.waiting(Transfers::NAME, transfer);
         let waits_for_node = || waiting().is_some_and(|wait| wait.reason.contains("lacks block 4"));

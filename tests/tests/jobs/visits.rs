@@ -11,7 +11,7 @@ use std::time::Duration;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
-use strongroom_domain::charter::{Enrolment, SignerConnectivity, Role};
+use strongroom_domain::charter::{Enrolment, Role, SignerConnectivity};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{LogEntry, SignerRequest};
 use strongroom_domain::signer::Visited;
@@ -45,8 +45,10 @@ impl AirGappedSite {
         let log = FaultyLog::new(&Arc::default());
         let connected = ["signer 1", "signer 2"].map(NewSigner::create);
         let offline: Vec<_> = names.iter().copied().map(NewSigner::create).collect();
-        let enrolment =
-            |signer: &NewSigner| Enrolment { link: SignerConnectivity::Offline, ..signer.enrolment() };
+        let enrolment = |signer: &NewSigner| Enrolment {
+            link: SignerConnectivity::Offline,
+            ..signer.enrolment()
+        };
         let enrolments: Vec<_> = offline.iter().map(enrolment).collect();
         let ids = enrolments.iter().map(|enrolment| enrolment.id).collect();
         let cluster = SignerCluster::with_signers(&log, connected.into(), enrolments).await;

@@ -15,7 +15,7 @@ use strongroom_domain::transfer::{
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
-    Amount, Command, Event, Refusal, ErrorCode, Spends, State, Stream, Timestamp, Txid, decide,
+    Amount, Command, ErrorCode, Event, Refusal, Spends, State, Stream, Timestamp, Txid, decide,
 };
 use strongroom_domain_testkit::builders;
 

@@ -3,7 +3,7 @@
 //! called ticks. Keys are real and fixed, so that all runs have the same signatures.
 
 use strongroom_domain::charter::Role;
-use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
+use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
 use strongroom_domain::statement::Answer;

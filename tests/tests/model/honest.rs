@@ -16,7 +16,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::Transfer;
-use strongroom_domain::{Refusal, ErrorCode, SignerId};
+use strongroom_domain::{ErrorCode, Refusal, SignerId};
 use strongroom_domain_testkit::repetitions::part_or_all;
 
 /// The only transfer.
@@ -271,7 +271,8 @@ impl Honest {
             .grounds
             .iter()
             .find(|ground| ground.transfer == ONLY_TRANSFER && ground.until.is_none());
-        let refused = |refusal| signer_failure(cast::signer(signer), SignerResponse::Refused(refusal));
+        let refused =
+            |refusal| signer_failure(cast::signer(signer), SignerResponse::Refused(refusal));
         let allows = |ground: &&Ground| ground.allows(moment.tick, holder.is_in_time(ground));
         let Some(ground) = ground.filter(allows) else {
             let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));

@@ -11,11 +11,12 @@ use crate::reading::Reading;
 use crate::transaction::{self, Pays, Set, TxId, bit, has};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use strongroom_domain::audit::{VerifiedState, SignableAttempt, Violation};
+use strongroom_domain::audit::{SignableAttempt, VerifiedState, Violation};
 use strongroom_domain::transfer::{AttemptAuthorised, Transfer};
 use strongroom_domain::wallet::Funds;
 use strongroom_domain::{
-    Command, Digest, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, TransferId, decide,
+    Command, Digest, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, TransferId,
+    decide,
 };
 
 pub(crate) type LogId = u32;
@@ -240,7 +241,13 @@ impl Log {
     }
 }
 
-fn authorises(audited: &VerifiedState, id: TransferId, number: u32, now: Timestamp, again: bool) -> bool {
+fn authorises(
+    audited: &VerifiedState,
+    id: TransferId,
+    number: u32,
+    now: Timestamp,
+    again: bool,
+) -> bool {
     if again {
         audited.authorised_again(id, number, now).is_ok()
     } else {

@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 use strongroom_chains::bitcoin::{Chain, Destination, address_of_script, decode_signed};
-use strongroom_domain::deposit::{BlockRef, MAX_SENDERS, DepositOrigin};
+use strongroom_domain::deposit::{BlockRef, DepositOrigin, MAX_SENDERS};
 use strongroom_domain::wallet::OutPoint;
 use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
@@ -257,7 +257,11 @@ mod tests {
     const HASH: &str = "6958dce1e800ad1ae807a6d54e2d954cae1bd347b255eb7f53d33b88d7cd172b";
 
     fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
-        super::read(response, &expected.into(), Chain::for_network(Network::LITECOIN_REGTEST).unwrap())
+        super::read(
+            response,
+            &expected.into(),
+            Chain::for_network(Network::LITECOIN_REGTEST).unwrap(),
+        )
     }
 
     fn response(vin: &str, vout: &str, confirmations: i64) -> Response {

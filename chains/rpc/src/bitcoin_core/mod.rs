@@ -40,13 +40,13 @@ mod transaction;
 mod unspent;
 
 use crate::{
-    NodeFuture, ChainNode, Endpoint, OnChainBalances, IsOurs, NodeError, RejectionReason, ScanScope,
-    BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
+    RejectionReason, ScanScope, TransactionStatus,
     error::absent_if,
     hash::Hash,
     port,
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, MIB, Transport},
+    transport::{ChainIdCheck, MIB, RpcStyle, Transport},
     verdict::interpret,
 };
 use serde::Deserialize;
@@ -116,7 +116,11 @@ impl BitcoinNode {
     }
 
     /// See [`ChainNode::submit`].
-    pub async fn submit(&self, signed: &SignedTx, since: u64) -> Result<BroadcastOutcome, NodeError> {
+    pub async fn submit(
+        &self,
+        signed: &SignedTx,
+        since: u64,
+    ) -> Result<BroadcastOutcome, NodeError> {
         const METHOD: &str = "sendrawtransaction";
         let submission = match self.rpc.request_once(METHOD, json!([signed.raw]), None).await {
             Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),

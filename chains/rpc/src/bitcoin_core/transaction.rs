@@ -97,7 +97,8 @@ pub(super) async fn name_senders(
                 Entry::Vacant(vacant) => vacant.insert(outputs_of(node, txid).await?),
             };
             let output = outputs.iter().find(|output| output.index == *vout);
-            *spent = output.and_then(|output| Destination::from_output_script(&output.script_pubkey));
+            *spent =
+                output.and_then(|output| Destination::from_output_script(&output.script_pubkey));
             // One unknown sender is enough for a person to look at the deposit.
             if spent.is_none() {
                 break;

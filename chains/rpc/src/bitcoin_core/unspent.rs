@@ -6,7 +6,7 @@
 //! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
 
 use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};
-use crate::{OnChainBalance, OnChainBalances, NodeError, hash::Hash};
+use crate::{NodeError, OnChainBalance, OnChainBalances, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
 use std::time::Duration;

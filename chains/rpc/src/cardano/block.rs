@@ -5,14 +5,14 @@ use super::{BlockResponse, CardanoNode, TransactionResponse, absent};
 use crate::{
     NodeError, ScanScope,
     hash::Hash,
-    port::{IncomingPayment, ScannedBlock, OnChainBalance, OnChainBalances, IsOurs},
+    port::{IncomingPayment, IsOurs, OnChainBalance, OnChainBalances, ScannedBlock},
 };
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::cardano::asset_named;
 use strongroom_domain::{
-    Address, Amount, BlockHash, Network, Spends, AssetAmounts, Tokens, Txid,
-    deposit::{BlockRef, DepositSeen, MAX_SENDERS, DepositOrigin},
+    Address, Amount, AssetAmounts, BlockHash, Network, Spends, Tokens, Txid,
+    deposit::{BlockRef, DepositOrigin, DepositSeen, MAX_SENDERS},
     wallet::OutPoint,
 };
 
@@ -193,7 +193,10 @@ impl CardanoNode {
     }
 
     /// The UTXOs of these addresses now. Nodes don't know earlier states.
-    pub(super) async fn utxos(&self, scope: ScanScope<'_>) -> Result<Option<OnChainBalances>, NodeError> {
+    pub(super) async fn utxos(
+        &self,
+        scope: ScanScope<'_>,
+    ) -> Result<Option<OnChainBalances>, NodeError> {
         let ScanScope { addresses, tokens, .. } = scope;
         let mut held = Vec::new();
         let mut heights = BTreeMap::new();

@@ -5,12 +5,12 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
     error::absent_if,
     hash::Hash,
-    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
+    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    transport::{ChainIdCheck, RpcStyle, Transport},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -151,7 +151,12 @@ impl ChainNode for CardanoNode {
                 || self.rpc.malformed(METHOD, "coins_per_utxo_size is not a whole number");
             let (_, slot) = self.last_block().await?;
             let per_output_byte = per_output_byte.ok_or_else(missing)?;
-            Ok(chains::TxParams::new(&CardanoTxParams { per_byte, per_transaction, per_output_byte, slot }))
+            Ok(chains::TxParams::new(&CardanoTxParams {
+                per_byte,
+                per_transaction,
+                per_output_byte,
+                slot,
+            }))
         })
     }
 

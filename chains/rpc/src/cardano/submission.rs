@@ -2,7 +2,7 @@
 //! again.
 
 use super::CardanoNode;
-use crate::{NodeError, RejectionReason, BroadcastOutcome, transport::shorten, verdict::Verdict};
+use crate::{BroadcastOutcome, NodeError, RejectionReason, transport::shorten, verdict::Verdict};
 use strongroom_chains::SignedTx;
 
 const METHOD: &str = "tx/submit";

@@ -5,7 +5,8 @@
 mod tests;
 
 use crate::{
-    NodeFuture, ChainNode, OnChainBalance, OnChainBalances, NftCandidates, NodeError, ReadState, ScanScope, TransactionStatus,
+    ChainNode, NftCandidates, NodeError, NodeFuture, OnChainBalance, OnChainBalances, ReadState,
+    ScanScope, TransactionStatus,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -13,11 +14,12 @@ use std::{
     sync::Arc,
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Asset, DepositId, Network, State, AssetAmounts, TransferId, Txid, WalletId,
+    AccountId, Address, Amount, Asset, AssetAmounts, DepositId, Network, State, TransferId, Txid,
+    WalletId,
     deposit::{BlockRef, Deposit, DepositSeen},
-    reconciliation::{ReconciledRecord, DifferenceKind},
+    reconciliation::{DifferenceKind, ReconciledRecord},
     transfer::{Attempts, Transfer},
-    wallet::{ChainAccount, Utxo, UtxoSet, Funds, OutPoint},
+    wallet::{ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
 };
 use tokio::task::yield_now;
 
@@ -208,7 +210,10 @@ async fn spending(
     for Attempts { request, complete, .. } in transfers.values() {
         let intent = &request.intent;
         let mut spend = |asset, amount| {
-            add(spending.entry(ReconciledRecord::Balance(intent.wallet, asset)).or_default(), amount);
+            add(
+                spending.entry(ReconciledRecord::Balance(intent.wallet, asset)).or_default(),
+                amount,
+            );
         };
         let stays_in_wallet =
             request.internal.as_ref().is_some_and(|internal| internal.to == intent.wallet);
@@ -246,7 +251,9 @@ async fn copy(
 }
 
 /// Adds up what each wallet has of each asset on its chain.
-fn totals(by_wallet: &BTreeMap<WalletId, Vec<OnChainBalance>>) -> BTreeMap<(WalletId, Asset), Amount> {
+fn totals(
+    by_wallet: &BTreeMap<WalletId, Vec<OnChainBalance>>,
+) -> BTreeMap<(WalletId, Asset), Amount> {
     let mut totals: BTreeMap<(WalletId, Asset), Amount> = BTreeMap::new();
     for (wallet, held) in by_wallet {
         for OnChainBalance { asset, amount, .. } in held {
@@ -597,7 +604,8 @@ fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
 fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
     let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
     holding.is_some_and(|holding| {
-        let deposit = state.deposits.get(&DepositId::derive(holding.network, &outpoint.to_string()));
+        let deposit =
+            state.deposits.get(&DepositId::derive(holding.network, &outpoint.to_string()));
         let is_coin = holding.funds.coins().is_ok_and(|coins| {
             coins.free.contains_key(outpoint)
                 || coins.reserved.values().any(|reserved| reserved.contains_key(outpoint))

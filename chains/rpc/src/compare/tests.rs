@@ -13,12 +13,12 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
     Network, PersonId, ProposalId, SignerId, State, Stream, Timestamp, TransferId, WalletId,
     account::{AccountEvent, Opened},
-    deposit::{BlockRef, DepositEvent, DepositSeen, Matured, DepositOrigin},
+    deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, Matured},
     policy::{PolicyDecision, Quorums},
     reconciliation::{DifferenceKind, Gap},
     transfer::{Approved, AttemptAuthorised, AttemptSigned, Requested, TransferEvent},
     wallet::{
-        AddressDerived, Utxo, Created, FundsReceived, OutPoint, Tier, UtxoAdded, UtxoRemoved,
+        AddressDerived, Created, FundsReceived, OutPoint, Tier, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReserved, UtxosSpent, WalletEvent,
     },
 };
@@ -151,7 +151,11 @@ impl WalletLog {
         (recorded, items)
     }
 
-    fn compare_all(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> Vec<DifferenceKind> {
+    fn compare_all(
+        &self,
+        recorded: &RecordedFunds,
+        held: &[OnChainBalance],
+    ) -> Vec<DifferenceKind> {
         let is_recorded = |outpoint: &OutPoint| is_recorded(&self.0, WALLET, outpoint);
         recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
     }
@@ -276,7 +280,11 @@ fn a_deposit_that_waits_for_compliance_is_no_difference() {
         let (deposit, seen) = seen(asset);
         book.put(deposit, DepositEvent::from(seen));
         book.put(deposit, DepositEvent::from(Matured { confirmations: REQUIRED }));
-        assert_eq!(book.gap(&[OnChainBalance { asset, ..utxo(9, 70, DEEP) }]), Gap::None, "{asset}");
+        assert_eq!(
+            book.gap(&[OnChainBalance { asset, ..utxo(9, 70, DEEP) }]),
+            Gap::None,
+            "{asset}"
+        );
     }
 }
 
@@ -433,7 +441,8 @@ fn each_asset_of_a_wallet_is_compared_by_itself() {
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
     book.received(8, ETH, 900);
     book.received(9, usdc, 50);
-    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let held =
+        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     let other: Asset = "ethereum-dev/dai".parse().unwrap();
     let holdings = [held(ETH, 900), held(other, 7)];
     let compared = book.compare_all(&book.recorded(), &holdings);
@@ -450,8 +459,10 @@ fn too_many_items_of_strangers_are_a_difference_like_others() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
     book.received(8, ETH, 900);
     let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
-    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
-    let client = OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
+    let held =
+        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let client =
+        OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
     let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
     let compared = book.compare_all(&book.recorded(), &holdings);
     let gaps: Vec<_> = compared.iter().map(DifferenceKind::gap).collect();
@@ -461,7 +472,8 @@ fn too_many_items_of_strangers_are_a_difference_like_others() {
 #[test]
 fn a_comparison_says_what_a_wallet_has_of_each_asset() {
     let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
-    let held = |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let held =
+        |asset: Asset, chain: u128| OnChainBalance { asset, outpoint: None, ..utxo(0, chain, 1) };
     // A token can be at several addresses of the wallet.
     let holdings = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
     let on_chain = totals(&[(WALLET, holdings)].into());

@@ -15,7 +15,9 @@ use strongroom_chains::{
     Payment,
     ethereum::{asset_of, read_transfer},
 };
-use strongroom_domain::{Address, Amount, Asset, Network, AssetAmounts, Tokens, Txid, deposit::BlockRef};
+use strongroom_domain::{
+    Address, Amount, Asset, AssetAmounts, Network, Tokens, Txid, deposit::BlockRef,
+};
 
 /// Every node knows the balances of this many blocks. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
@@ -224,7 +226,8 @@ impl EthereumNode {
     }
 
     async fn own_receipt(&self, id: &Txid, block: &Block) -> Result<Receipt, NodeError> {
-        let receipt: Option<Receipt> = self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?;
+        let receipt: Option<Receipt> =
+            self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?;
         let is_in_block = |receipt: &Receipt| receipt.outcome.is_of(id, &block.hash.0);
         receipt.filter(is_in_block).ok_or_else(|| self.chain_changed())
     }

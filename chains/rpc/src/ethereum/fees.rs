@@ -43,7 +43,8 @@ impl EthereumNode {
         let Some(Quantity(next_base_fee)) = history.base_fees.last().copied() else {
             return Err(self.rpc.malformed(METHOD, "no base fee for the next block"));
         };
-        let Quantity(priority_fee) = self.rpc.request("eth_maxPriorityFeePerGas", json!([])).await?;
+        let Quantity(priority_fee) =
+            self.rpc.request("eth_maxPriorityFeePerGas", json!([])).await?;
         let gas = plain_payment_gas(self).await?;
         let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
         let publishing = ask_oracle(self, l1_fee).await?;

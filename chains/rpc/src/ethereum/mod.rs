@@ -12,13 +12,13 @@ mod rejection;
 mod token;
 
 use crate::{
-    NodeFuture, ChainNode, Endpoint, OnChainBalances, IsOurs, NodeError, RejectionReason, ScanScope,
-    BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, NodeFuture, OnChainBalances,
+    RejectionReason, ScanScope, TransactionStatus,
     collector::PaymentCollector,
     hash::Hash,
     port,
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    transport::{ChainIdCheck, RpcStyle, Transport},
     verdict::interpret,
 };
 use alloy_primitives::U64;
@@ -29,7 +29,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
 use strongroom_domain::{
-    Address, Amount, BlockHash, Intent, Spends, AssetAmounts, Token, Tokens, Txid, deposit::BlockRef,
+    Address, Amount, AssetAmounts, BlockHash, Intent, Spends, Token, Tokens, Txid,
+    deposit::BlockRef,
 };
 
 const BY_NUMBER: &str = "eth_getBlockByNumber";
@@ -334,7 +335,8 @@ impl ChainNode for EthereumNode {
         Box::pin(async move {
             let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
             let request = json!([from, U64::from(height)]);
-            let Quantity::<u64>(next) = self.rpc.request("eth_getTransactionCount", request).await?;
+            let Quantity::<u64>(next) =
+                self.rpc.request("eth_getTransactionCount", request).await?;
             let used = format!("account nonce {nonce} of the wallet is used");
             Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
         })

@@ -18,7 +18,7 @@ use strongroom_chains::{
     ethereum::{MovedToken, Transfer, asset_of, read_transfer},
     parse_address,
 };
-use strongroom_domain::{Address, Amount, NftId, Network, Token, Txid};
+use strongroom_domain::{Address, Amount, Network, NftId, Token, Txid};
 
 /// The signature hash of `Transfer`, which ERC-20 and ERC-721 share.
 const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
@@ -218,7 +218,8 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-    let answer: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await {
+    let answer: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await
+    {
         Err(NodeError::Rejected { .. }) => {
             // It is the contract's answer only if the node still knows the state at that height.
             node.balance(account, height).await?;

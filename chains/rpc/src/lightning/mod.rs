@@ -1,11 +1,11 @@
 //! Client of the gate beside our own Lightning node. The gate's events count as blocks, and its orders as transactions.
 
 use crate::{
-    ChainNode, Endpoint, NodeError, BroadcastRejection, RejectionReason, ScanScope, BroadcastOutcome,
-    TransactionStatus,
+    BroadcastOutcome, BroadcastRejection, ChainNode, Endpoint, NodeError, RejectionReason,
+    ScanScope, TransactionStatus,
     collector::PaymentCollector,
-    port::{NodeFuture, ScannedBlock, PendingReason, OnChainBalances, IsOurs, Liquidity},
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    port::{IsOurs, Liquidity, NodeFuture, OnChainBalances, PendingReason, ScannedBlock},
+    transport::{ChainIdCheck, RpcStyle, Transport},
 };
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -14,8 +14,8 @@ use strongroom_chains::{
     lightning::{
         LightningTxParams,
         gate::{
-            GateDeposit, CreatedInvoice, GateEvent, InstructionFailure, GateFunds, InvoiceRequest, InstructionProgress, GateStatus,
-            beginning,
+            CreatedInvoice, GateDeposit, GateEvent, GateFunds, GateStatus, InstructionFailure,
+            InstructionProgress, InvoiceRequest, beginning,
         },
     },
 };
@@ -76,7 +76,9 @@ impl LightningNode {
     async fn progress(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
         Ok(match self.get(&format!("orders/{id}")).await? {
             // A failed order has had no effect, and can be submitted again.
-            InstructionProgress::Unknown | InstructionProgress::Failed { .. } => TransactionStatus::Unknown,
+            InstructionProgress::Unknown | InstructionProgress::Failed { .. } => {
+                TransactionStatus::Unknown
+            }
             InstructionProgress::Pending { .. } => TransactionStatus::InMempool,
             InstructionProgress::Done { at, cost } => {
                 TransactionStatus::in_block(at, self.status().await?.last.height, true, Some(cost))
@@ -148,11 +150,15 @@ impl ChainNode for LightningNode {
         Box::pin(async move {
             let body = signed.raw.as_slice().to_vec();
             Ok(match self.post("orders", "application/octet-stream", body).await? {
-                InstructionProgress::Pending { .. } | InstructionProgress::Done { .. } => BroadcastOutcome::Accepted,
+                InstructionProgress::Pending { .. } | InstructionProgress::Done { .. } => {
+                    BroadcastOutcome::Accepted
+                }
                 InstructionProgress::Failed { reason, message } => {
                     let reason = match reason {
                         InstructionFailure::Expired => RejectionReason::Expired,
-                        InstructionFailure::Capacity | InstructionFailure::NoRoute => RejectionReason::Undeliverable,
+                        InstructionFailure::Capacity | InstructionFailure::NoRoute => {
+                            RejectionReason::Undeliverable
+                        }
                         InstructionFailure::Invalid => RejectionReason::Invalid,
                     };
                     BroadcastOutcome::Rejected(BroadcastRejection { reason, message })
@@ -171,7 +177,9 @@ impl ChainNode for LightningNode {
     fn waits_for<'a>(&'a self, id: &'a Txid) -> NodeFuture<'a, Option<PendingReason>> {
         Box::pin(async move {
             Ok(match self.get(&format!("orders/{id}")).await? {
-                InstructionProgress::Pending { waits_for: reason, action } => Some(PendingReason { reason, action }),
+                InstructionProgress::Pending { waits_for: reason, action } => {
+                    Some(PendingReason { reason, action })
+                }
                 InstructionProgress::Done { .. } => {
                     let reason = "the node has done it, and the log notes it next".to_owned();
                     Some(PendingReason { reason, action: None })

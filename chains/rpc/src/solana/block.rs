@@ -8,7 +8,7 @@ use super::{ANY_VERSION, SolanaNode};
 use crate::{
     NodeError,
     collector::PaymentCollector,
-    port::{ScannedBlock, IsOurs},
+    port::{IsOurs, ScannedBlock},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -12,10 +12,10 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
-    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    transport::{ChainIdCheck, RpcStyle, Transport},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;

@@ -7,7 +7,7 @@
 
 use super::{At, SolanaNode};
 use crate::{
-    NodeError, RejectionReason, BroadcastOutcome,
+    BroadcastOutcome, NodeError, RejectionReason,
     transport::shorten,
     verdict::{Verdict, interpret},
 };

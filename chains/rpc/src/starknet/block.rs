@@ -6,7 +6,7 @@ use crate::{
     NodeError, TransactionStatus,
     collector::PaymentCollector,
     moved::has_moved,
-    port::{ScannedBlock, IsOurs},
+    port::{IsOurs, ScannedBlock},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -242,7 +242,8 @@ impl StarknetNode {
             return Ok(own);
         };
         let first = self.first_block(&account.0, height).await?;
-        let block: WholeBlock = self.rpc.request(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
+        let block: WholeBlock =
+            self.rpc.request(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
         let is_first = |candidate: &&WithReceipt| {
             let has_number_0 =
                 candidate.transaction.get("nonce").is_some_and(|nonce| nonce == "0x0");

@@ -7,11 +7,11 @@ mod felt;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
     error::absent_if,
-    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
+    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    transport::{ChainIdCheck, RpcStyle, Transport},
 };
 use block::Header;
 use serde::de::DeserializeOwned;

@@ -5,7 +5,7 @@
 
 use super::{StarknetNode, felt::Felt};
 use crate::{
-    NodeError, BroadcastRejection, RejectionReason, BroadcastOutcome,
+    BroadcastOutcome, BroadcastRejection, NodeError, RejectionReason,
     verdict::{Verdict, interpret},
 };
 use serde::Deserialize;
@@ -49,8 +49,10 @@ impl StarknetNode {
             return Ok(BroadcastOutcome::Rejected(rejection));
         }
         let submitted = self.submit_one(&submission.payment, Some(signed)).await?;
-        if let BroadcastOutcome::Rejected(BroadcastRejection { reason: RejectionReason::Invalid, message }) =
-            &submitted
+        if let BroadcastOutcome::Rejected(BroadcastRejection {
+            reason: RejectionReason::Invalid,
+            message,
+        }) = &submitted
             && self.nonce(&submission.from, &json!("latest")).await?.is_none()
         {
             // The node hasn't carried out the deployment yet, so the payment isn't wrong.

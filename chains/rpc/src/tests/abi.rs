@@ -155,8 +155,10 @@ async fn each_token_standard_has_its_own_balance_call() {
         let (_, tokens) = admitted("ethereum/token", &format!("{standard}:{USDC}"));
         let asset: Asset = format!("ethereum/token{item}").parse().unwrap();
         let owner: Address = format!("0x{:040x}", 0x777).parse().unwrap();
-        let items =
-            NftCandidates::from([(owner.clone(), asset.item().map(|_| asset).into_iter().collect())]);
+        let items = NftCandidates::from([(
+            owner.clone(),
+            asset.item().map(|_| asset).into_iter().collect(),
+        )]);
         let node = connect(Network::ETHEREUM, serve(evm_call(&data, &result)).await).unwrap();
         let scope = ScanScope { addresses: &[owner], tokens: &tokens, items: &items, height: 5 };
         let holdings = node.holdings(scope).await.unwrap().unwrap();

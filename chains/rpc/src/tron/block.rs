@@ -7,7 +7,7 @@ use crate::{
     collector::PaymentCollector,
     hash::Hash,
     moved::has_moved,
-    port::{ScannedBlock, IsOurs},
+    port::{IsOurs, ScannedBlock},
 };
 use alloy_sol_types::SolEvent;
 use serde::Deserialize;

@@ -9,10 +9,10 @@ mod block;
 mod submission;
 
 use crate::{
-    ChainNode, Endpoint, NodeError, ScanScope, BroadcastOutcome, TransactionStatus,
-    port::{NodeFuture, ScannedBlock, OnChainBalances, IsOurs},
+    BroadcastOutcome, ChainNode, Endpoint, NodeError, ScanScope, TransactionStatus,
+    port::{IsOurs, NodeFuture, OnChainBalances, ScannedBlock},
     progress::ScanProgress,
-    transport::{RpcStyle, ChainIdCheck, Transport},
+    transport::{ChainIdCheck, RpcStyle, Transport},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -102,7 +102,8 @@ impl ChainNode for TronNode {
             let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
             let missing = || self.rpc.unavailable("it doesn't know the price of energy");
             let energy_price = price.ok_or_else(missing)?;
-            let quote = TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
+            let quote =
+                TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
             Ok(chains::TxParams::new(&quote))
         })
     }

@@ -5,7 +5,7 @@
 //! block, both would pay. So a transaction counts as expired only if a final block is later than its expiry.
 
 use super::TronNode;
-use crate::{NodeError, RejectionReason, BroadcastOutcome, verdict::Verdict};
+use crate::{BroadcastOutcome, NodeError, RejectionReason, verdict::Verdict};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{SignedTx, tron::expires_ms};

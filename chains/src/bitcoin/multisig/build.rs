@@ -4,21 +4,21 @@
 
 use super::{
     super::{
-        FeeBump, FeeBumpError, BuildError, Chain, Ownership, CoinSelection, SatPerKvb, WeightUnits,
+        BuildError, Chain, CoinSelection, FeeBump, FeeBumpError, Ownership, SatPerKvb, WeightUnits,
         build::{output, payment_outputs, transaction},
         fee::{rate, weight_with},
         message::to_sign,
         outpoint,
         replace::{Replaced, remainder, sats},
     },
-    Descriptor, PartlySigned, CosignerSet, UnsignedTx,
+    CosignerSet, Descriptor, PartlySigned, UnsignedTx,
     unsigned::{MAX_LOGGED_BYTES, Spent},
 };
 use crate::{Sender, TransactionError, family::bad};
 use bitcoin::{Transaction, TxOut, consensus::encode};
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
@@ -76,7 +76,8 @@ impl UnsignedTx {
     /// The transaction that cosigners sign for a text (BIP 322). No chain accepts it.
     pub fn for_message(sender: Sender<'_>, text: &str) -> Result<Self, TransactionError> {
         let descriptor = CosignerSet::from_key(sender.key).map_err(bad)?.descriptor;
-        Self::for_text(Chain::for_network(sender.network)?, descriptor, sender.from, text).map_err(bad)
+        Self::for_text(Chain::for_network(sender.network)?, descriptor, sender.from, text)
+            .map_err(bad)
     }
 
     pub(super) fn for_text(
@@ -185,7 +186,11 @@ pub fn replace(
 }
 
 /// Returns everything that `earlier` spends to `change`. Only one of the two can confirm.
-pub fn cancel(earlier: &UnsignedTx, change: AddressPath, bid: FeeBump) -> Result<UnsignedTx, FeeBumpError> {
+pub fn cancel(
+    earlier: &UnsignedTx,
+    change: AddressPath,
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     let script = earlier.descriptor.scripts_at(change)?.output;
     let chain = earlier.chain;
     let coins = earlier.coins();

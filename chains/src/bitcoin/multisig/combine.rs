@@ -123,7 +123,10 @@ impl UnsignedTx {
         let mut partials = Vec::new();
         for (place, by_input) in self.signatures(&psbt)? {
             if by_input.len() == self.spent.len() {
-                partials.push(PartialSignatures { place, signatures: by_input.into_values().collect() });
+                partials.push(PartialSignatures {
+                    place,
+                    signatures: by_input.into_values().collect(),
+                });
             }
         }
         if partials.is_empty() { Err(CombineError::NoSignatures) } else { Ok(partials) }

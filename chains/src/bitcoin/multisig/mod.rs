@@ -20,7 +20,7 @@ mod tests;
 mod unsigned;
 
 pub use build::{build, cancel, replace};
-pub use combine::{CombineError, PartialSignatures, InputPayload};
+pub use combine::{CombineError, InputPayload, PartialSignatures};
 pub use descriptor::{Descriptor, DescriptorError, ScriptType};
 pub use key::{KeyExpression, KeyExpressionError};
 pub(super) use places::of_wallet;

@@ -2,7 +2,8 @@
 //! descriptor sorts its keys as text, so a key's place in it can be another than in the request.
 
 use super::{
-    super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, ScriptType, UnsignedTx,
+    super::Chain, Descriptor, DescriptorError, KeyExpression, KeyExpressionError, ScriptType,
+    UnsignedTx,
 };
 use crate::{TransactionError, family::bad};
 use std::collections::BTreeMap;

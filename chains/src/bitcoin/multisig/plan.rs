@@ -4,17 +4,17 @@
 
 use super::{
     super::{
-        BuildError, CHANGE, Chain, CoinSelection, BitcoinTxParams,
+        BitcoinTxParams, BuildError, CHANGE, Chain, CoinSelection,
         plan::{select_utxos, spends},
     },
-    Descriptor, CosignerSet, UnsignedTx, build,
+    CosignerSet, Descriptor, UnsignedTx, build,
 };
 use crate::{Payer, PlanError, PlannedTx};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, Spends,
     transfer::TransferRequest,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 /// A payment whose UTXOs and fee are chosen, but whose transaction isn't built yet.
@@ -32,7 +32,8 @@ impl Selected {
         quote: &crate::TxParams,
     ) -> Result<Self, PlanError> {
         let fees: BitcoinTxParams = quote.read()?;
-        let descriptor = CosignerSet::from_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
+        let descriptor =
+            CosignerSet::from_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
         let plan = select_utxos(payer, request, descriptor.input_weight(), fees)?;
         Ok(Self { descriptor, plan })
     }

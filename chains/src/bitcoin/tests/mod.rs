@@ -8,7 +8,10 @@ mod selection;
 mod stuck;
 mod vectors;
 
-use super::{Chain, Destination, SpendCondition, CoinSelection, SelectionRequest, SatPerKvb, UnsignedTx, build, select};
+use super::{
+    Chain, CoinSelection, Destination, SatPerKvb, SelectionRequest, SpendCondition, UnsignedTx,
+    build, select,
+};
 use crate::{DecodedTx, Payment};
 use bitcoin::{
     TapNodeHash,
@@ -18,7 +21,7 @@ use bitcoin::{
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Digest, Intent, Network,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
@@ -143,8 +146,10 @@ pub(crate) const fn deposit(index: u32) -> AddressPath {
 /// A UTXO on one of the wallet's first deposit addresses.
 pub(crate) fn coin(number: u32, units: u64) -> Utxo {
     let path = deposit(number % 8);
-    let outpoint =
-        OutPoint { txid: hex::encode(Digest::sha256(&number.to_be_bytes()).0).into(), vout: number };
+    let outpoint = OutPoint {
+        txid: hex::encode(Digest::sha256(&number.to_be_bytes()).0).into(),
+        vout: number,
+    };
     Utxo::new(outpoint, sats(units), path)
 }
 

@@ -12,7 +12,11 @@ fn bid(rate: u64, cap: u64, replaced: u64) -> FeeBump {
     FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(sats(replaced)) }
 }
 
-fn replaced(wallet: &TestWallet, earlier: &UnsignedTx, bid: FeeBump) -> Result<UnsignedTx, FeeBumpError> {
+fn replaced(
+    wallet: &TestWallet,
+    earlier: &UnsignedTx,
+    bid: FeeBump,
+) -> Result<UnsignedTx, FeeBumpError> {
     replace(earlier, &|a| wallet.owns(a), false, bid)
 }
 

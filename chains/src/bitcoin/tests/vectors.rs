@@ -163,7 +163,8 @@ fn the_dust_limit_matches_bitcoin_core() {
         (Destination::P2tr(point.unwrap().serialize()), 330),
     ] {
         let script = destination.script();
-        let limit_on = |network| super::super::dust_limit(Chain::for_network(network).unwrap(), &script);
+        let limit_on =
+            |network| super::super::dust_limit(Chain::for_network(network).unwrap(), &script);
         assert_eq!(limit_on(Network::BITCOIN), Some(limit));
         assert_eq!(limit_on(Network::LITECOIN), Some(limit * 10));
     }

@@ -1,7 +1,7 @@
 //! The connection to a signer, whose side the tests play themselves.
 
 use super::*;
-use strongroom_domain::{Refusal, ErrorCode};
+use strongroom_domain::{ErrorCode, Refusal};
 use tokio::io::{DuplexStream, duplex};
 
 fn pair() -> (Link, DuplexStream) {
@@ -32,13 +32,16 @@ fn refused(reason: &str) -> SignerResponse {
 #[tokio::test]
 async fn answers_may_come_in_any_order() {
     let (link, mut peer) = pair();
-    let (first, second, ()) =
-        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
+    let (first, second, ()) = tokio::join!(
+        link.request(&SignerRequest::Status),
+        link.request(&SignerRequest::Status),
+        async {
             let ids = requests(&mut peer, 2).await;
             for id in ids.into_iter().rev() {
                 answer(&mut peer, id, &refused(&id.to_string())).await;
             }
-        });
+        }
+    );
     assert_eq!(first, Ok(refused("1")));
     assert_eq!(second, Ok(refused("2")));
 }
@@ -57,11 +60,14 @@ async fn an_answer_without_a_request_is_ignored() {
 #[tokio::test]
 async fn all_callers_get_an_error_when_the_connection_ends() {
     let (link, mut peer) = pair();
-    let (first, second, ()) =
-        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
+    let (first, second, ()) = tokio::join!(
+        link.request(&SignerRequest::Status),
+        link.request(&SignerRequest::Status),
+        async {
             requests(&mut peer, 2).await;
             drop(peer);
-        });
+        }
+    );
     let over = LinkError::Closed("the signer closed the connection".to_owned());
     assert_eq!((first, second), (Err(over.clone()), Err(over)));
     assert_eq!(link.closed().await, "the signer closed the connection");
@@ -70,12 +76,15 @@ async fn all_callers_get_an_error_when_the_connection_ends() {
 #[tokio::test]
 async fn a_malformed_reply_fails_only_its_own_request() {
     let (link, mut peer) = pair();
-    let (told, again, ()) =
-        tokio::join!(link.request(&SignerRequest::Status), link.request(&SignerRequest::Status), async {
+    let (told, again, ()) = tokio::join!(
+        link.request(&SignerRequest::Status),
+        link.request(&SignerRequest::Status),
+        async {
             requests(&mut peer, 2).await;
             peer.write_all(&encode(1, b"{\"answer\":\"yes\"}").unwrap()).await.unwrap();
             answer(&mut peer, 2, &refused("well")).await;
-        });
+        }
+    );
     assert!(matches!(told, Err(LinkError::Malformed(_))), "{told:?}");
     assert_eq!(again, Ok(refused("well")));
 }

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_commands::Bus;
 use strongroom_commands::checkpoints::{
-    CheckpointCache, CheckpointStore, CheckpointParts, CheckpointSigner, Checkpoints, CosignedCheckpoint,
-    CheckpointSettings, Witness,
+    CheckpointCache, CheckpointParts, CheckpointSettings, CheckpointSigner, CheckpointStore,
+    Checkpoints, CosignedCheckpoint, Witness,
 };
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands_testkit::{BusExt as _, empty_bus};

@@ -20,8 +20,8 @@ fn often() -> CheckpointSettings {
 #[tokio::test]
 async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     let parts = PublisherParts::new().await;
-    let publisher =
-        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher = parts
+        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_covered(position, 1).await.unwrap();
@@ -49,8 +49,8 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
 #[tokio::test]
 async fn a_key_with_threshold_two_needs_one_more_witness() {
     let parts = PublisherParts::new().await;
-    let publisher =
-        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher = parts
+        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_covered(position, 1).await.unwrap();
@@ -114,7 +114,8 @@ async fn all_waiting_callers_share_a_round() {
 #[tokio::test]
 async fn a_checkpoint_is_made_after_a_time_or_a_number_of_entries() {
     let parts = PublisherParts::new().await;
-    let publisher = parts.publish(CheckpointSettings { every: Duration::from_millis(20), ..on_demand() });
+    let publisher =
+        parts.publish(CheckpointSettings { every: Duration::from_millis(20), ..on_demand() });
     let position = append(&parts.bus).await;
     parts.wait_until_shown(|shown| shown.head.size == position).await;
     drop(publisher);
@@ -221,8 +222,8 @@ async fn too_few_witnesses_soon_raise_an_alarm() {
 #[tokio::test]
 async fn a_false_cosignature_does_not_count() {
     let parts = PublisherParts::new().await;
-    let publisher =
-        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+    let publisher = parts
+        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::False);
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;

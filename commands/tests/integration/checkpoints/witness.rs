@@ -115,7 +115,9 @@ impl TestWitness {
                 CosignOutcome::Cosigned((0..lines).map(line).collect())
             }
             Err(WitnessRefusal::Conflict { size }) => CosignOutcome::Conflict { size },
-            Err(refusal @ WitnessRefusal::Inconsistent(_)) => CosignOutcome::Fork(refusal.to_string()),
+            Err(refusal @ WitnessRefusal::Inconsistent(_)) => {
+                CosignOutcome::Fork(refusal.to_string())
+            }
             Err(refusal) => CosignOutcome::Refused(refusal.to_string()),
         }
     }

@@ -4,8 +4,8 @@
 
 use serde::Serialize;
 use strongroom_chains::{
-    WalletContext, Estimate, Payer, Payment, PlanError, PlannedTx, TxParams, bitcoin, ethereum, key_address,
-    planner,
+    Estimate, Payer, Payment, PlanError, PlannedTx, TxParams, WalletContext, bitcoin, ethereum,
+    key_address, planner,
 };
 use strongroom_commands::{Bus, CommandError};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, initialized_bus, participants};
@@ -13,7 +13,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::transfer::{AttemptAuthorised, TransferRequest};
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
-    AddressPath, Amount, Command, Intent, KeyId, Network, ErrorCode, Spends, State,
+    AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State,
 };
 use strongroom_domain_testkit::names::MAKER;
 
@@ -26,7 +26,12 @@ fn rate(per_kvb: u64) -> bitcoin::BitcoinTxParams {
 }
 
 fn gas(next_base_fee: u128, priority_fee: u128) -> ethereum::EthereumTxParams {
-    ethereum::EthereumTxParams { next_base_fee, priority_fee, gas: ethereum::MIN_GAS, other_costs: 0 }
+    ethereum::EthereumTxParams {
+        next_base_fee,
+        priority_fee,
+        gas: ethereum::MIN_GAS,
+        other_costs: 0,
+    }
 }
 
 /// The destination has no code.
@@ -76,7 +81,8 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
     let key = &key;
     let tokens = &tokens;
     let from = AddressPath::OWN;
-    let context = WalletContext { holding, key, tokens, from, transfer: None, intent: Some(intent) };
+    let context =
+        WalletContext { holding, key, tokens, from, transfer: None, intent: Some(intent) };
     let does = family.decode(&context, &planned.unsigned).unwrap();
     let amount = intent.amount_after_fee(planned.fee).unwrap();
     let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };

@@ -19,7 +19,13 @@ fn start(bus: &Bus) -> Worker {
     let mut worker = Worker::new(bus);
     let nodes = Arc::new(ChainNodes::new());
     let (signers, checkpoints) = unreachable_signers(bus);
-    worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, TransferSettings::default()));
+    worker.start(Transfers::new(
+        bus.clone(),
+        signers,
+        checkpoints,
+        nodes,
+        TransferSettings::default(),
+    ));
     worker
 }
 

@@ -9,7 +9,7 @@ use strongroom_commands::transfer::{
 };
 use strongroom_domain::key::Confirmed;
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::{Bytes, Digest, Head, Refusal, ErrorCode, SignerId, Timestamp};
+use strongroom_domain::{Bytes, Digest, ErrorCode, Head, Refusal, SignerId, Timestamp};
 use uuid::Uuid;
 
 const A: SignerId = SignerId(Uuid::from_u128(1));

@@ -72,7 +72,10 @@ fn a_word_that_is_wrong_missing_or_unknown_is_refused() {
     assert_eq!(SeedPhrase::parse(&text(&abandon(11))).err(), Some(SeedPhraseError::Count(11)));
     let unknown = format!("{} abundon {}", abandon(4), abandon(7));
     assert_eq!(SeedPhrase::parse(&text(&unknown)).err(), Some(SeedPhraseError::Unknown(5)));
-    assert_eq!(SeedPhrase::from_entropy(&Secret::new(vec![0; 31])).err(), Some(SeedPhraseError::Entropy(31)));
+    assert_eq!(
+        SeedPhrase::from_entropy(&Secret::new(vec![0; 31])).err(),
+        Some(SeedPhraseError::Entropy(31))
+    );
 }
 
 #[test]

@@ -2,11 +2,11 @@
 //! because that changes without the policy.
 
 use super::{
-    Destination, EffectKind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold, Upkeep,
-    Visits,
+    Destination, EffectKind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold,
+    Upkeep, Visits,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, Network, Refusal, ErrorCode, Token, statement};
+use crate::{Asset, ErrorCode, Network, Refusal, Token, statement};
 use std::collections::BTreeSet;
 
 #[cfg(test)]

@@ -279,7 +279,11 @@ fn values_beyond_a_limit_are_refused() {
     for (n, change) in changes.iter().enumerate() {
         let mut policy = sound();
         change(&mut policy);
-        assert_eq!(policy.check().map_err(|refusal| refusal.rule), Err(ErrorCode::PolicyInvalid), "{n}");
+        assert_eq!(
+            policy.check().map_err(|refusal| refusal.rule),
+            Err(ErrorCode::PolicyInvalid),
+            "{n}"
+        );
     }
 }
 

@@ -11,8 +11,13 @@ use std::collections::BTreeSet;
 
 /// The kinds of these rules, which use the kinds' names as ids. No rule of a policy may have such
 /// an id.
-pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] =
-    [EffectKind::Permit, EffectKind::Allowlist, EffectKind::FeeCap, EffectKind::Approvals, EffectKind::MakerNotChecker];
+pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] = [
+    EffectKind::Permit,
+    EffectKind::Allowlist,
+    EffectKind::FeeCap,
+    EffectKind::Approvals,
+    EffectKind::MakerNotChecker,
+];
 
 /// Returns why a refill passes rules about the payee.
 pub(in crate::policy) fn refill_reason(wallet: WalletId) -> String {

@@ -7,8 +7,8 @@ mod value;
 pub(super) use always::{BUILT_IN_RULES, refill_reason};
 
 use super::{
-    PolicyInput, Cleared, Destination, EffectKind, Label, Policy, PolicyDecision, PolicyRule, Quorums,
-    Requirement, RuleVerdict, Scope, Threshold, Valuation,
+    Cleared, Destination, EffectKind, Label, Policy, PolicyDecision, PolicyInput, PolicyRule,
+    Quorums, Requirement, RuleVerdict, Scope, Threshold, Valuation,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 
 use crate::{
     Amount, Asset, Timestamp,
-    policy::{PolicyInput, Policy, Valuation},
+    policy::{Policy, PolicyInput, Valuation},
     price::Prices,
 };
 

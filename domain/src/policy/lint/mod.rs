@@ -1,7 +1,7 @@
 //! Finds what people should know about a policy before they vote on it: rules without effect,
 //! contradictions, and holes. [`Policy::check`] refuses invalid policies.
 
-use super::{Groups, EffectKind, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
+use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
 use crate::{Asset, Network};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 //! opened, these become lists of people.
 
 use super::{Label, QuantityError};
-use crate::{PersonId, Refusal, ErrorCode};
+use crate::{ErrorCode, PersonId, Refusal};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -3,7 +3,7 @@
 
 use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, PersonId, ErrorCode, State, Timestamp, TransferId, policy::evaluate::fits_some,
+    ClientId, ErrorCode, PersonId, State, Timestamp, TransferId, policy::evaluate::fits_some,
     usage::CountedFor,
 };
 use std::collections::BTreeMap;
@@ -130,7 +130,8 @@ impl Policy {
                     .chain(amounts);
                 if let Err(reason) = self.check_sum(state, limit, all, now) {
                     let whose = whose(&group);
-                    return ErrorCode::Policy.refuse(format!("{id} (book-velocity){whose}: {reason}"));
+                    return ErrorCode::Policy
+                        .refuse(format!("{id} (book-velocity){whose}: {reason}"));
                 }
             }
         }

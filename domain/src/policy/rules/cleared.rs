@@ -88,15 +88,17 @@ impl RuleParameters for Cleared {
 
     fn write(&self, _: &Policy) -> ClearedText {
         // The age doesn't matter to observers.
-        let is_left_out =
-            matches!(self.check, ScreeningCheck::Observers(_)) && self.max_age_s == DEFAULT_CLEARANCE_S;
+        let is_left_out = matches!(self.check, ScreeningCheck::Observers(_))
+            && self.max_age_s == DEFAULT_CLEARANCE_S;
         let max_age = (!is_left_out).then_some(TimeSpan(self.max_age_s));
         ClearedText { check: self.check.clone(), max_age }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
         old.is_none_or(|old| match (&self.check, &old.check) {
-            (ScreeningCheck::Observers(count), ScreeningCheck::Observers(old_count)) => count >= old_count,
+            (ScreeningCheck::Observers(count), ScreeningCheck::Observers(old_count)) => {
+                count >= old_count
+            }
             (check, old_check) => check == old_check && self.max_age_s <= old.max_age_s,
         })
     }
@@ -125,7 +127,9 @@ pub struct ArrivedDeposit<'a> {
 impl PolicyRule {
     /// The number of observers that it demands. Such a rule says nothing about the request of a transfer.
     pub(in crate::policy) const fn observers(&self) -> Option<u8> {
-        if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) = &self.demand {
+        if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) =
+            &self.demand
+        {
             Some(*count)
         } else {
             None
@@ -158,7 +162,12 @@ impl Policy {
 
     /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
     /// asset counts, whatever it says about amounts.
-    pub fn observers_of_wallet(&self, wallet: WalletId, holding: &ActiveWallet, asset: Asset) -> u8 {
+    pub fn observers_of_wallet(
+        &self,
+        wallet: WalletId,
+        holding: &ActiveWallet,
+        asset: Asset,
+    ) -> u8 {
         let ActiveWallet { network, tier, .. } = *holding;
         self.most_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
@@ -198,7 +207,7 @@ mod tests {
     use crate::{
         WalletId,
         clearance::ScreeningCheck,
-        deposit::{BlockRef, DepositSeen, DepositOrigin},
+        deposit::{BlockRef, DepositOrigin, DepositSeen},
         policy::{tests::inputs::*, *},
         wallet::Tier,
     };
@@ -254,7 +263,8 @@ mod tests {
             prices: &input.prices,
         };
         let is_checked = |scope: Scope| {
-            let demand = RuleEffect::Cleared(Cleared { check: ScreeningCheck::Ownership, max_age_s: DAY });
+            let demand =
+                RuleEffect::Cleared(Cleared { check: ScreeningCheck::Ownership, max_age_s: DAY });
             !policy([scoped("x-own", scope, demand)]).checks_of(&arrival).is_empty()
         };
         let over = |over| Scope { over: Some(over), ..Scope::default() };

@@ -67,7 +67,7 @@ impl RuleParameters for FeeCap {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Amount, Network, ErrorCode,
+        Amount, ErrorCode, Network,
         policy::{tests::inputs::*, *},
         statement::policy_facts,
     };

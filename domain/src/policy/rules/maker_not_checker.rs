@@ -17,7 +17,7 @@ impl RuleKind for MakerNotChecker {
 #[cfg(test)]
 mod tests {
     use crate::{
-        PersonId, ErrorCode,
+        ErrorCode, PersonId,
         policy::{tests::inputs::*, *},
     };
 

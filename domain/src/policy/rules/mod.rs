@@ -26,7 +26,7 @@ pub use tiers::{MAX_STEPS, Measure, Step};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
-use crate::{ClientId, PersonId, ErrorCode};
+use crate::{ClientId, ErrorCode, PersonId};
 use prelude::*;
 use std::fmt;
 

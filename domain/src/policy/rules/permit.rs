@@ -17,8 +17,9 @@ impl RuleKind for Permit {
     }
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
-        let forbids_all =
-            |other: &&PolicyRule| other.demand == RuleEffect::Forbid && other.scope.covers(&rule.scope);
+        let forbids_all = |other: &&PolicyRule| {
+            other.demand == RuleEffect::Forbid && other.scope.covers(&rule.scope)
+        };
         let contradictions = policy.rules.iter().filter(forbids_all).map(|other| {
             let reason = format!("rule {} forbids everything that it permits", other.id);
             (FindingKind::Contradicts, reason)

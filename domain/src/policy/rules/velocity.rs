@@ -369,19 +369,23 @@ mod tests {
     fn velocity_is_counted_separately_for_each_kind_of_limit() {
         let mut input = TestTransfer::new();
         let other = WalletId(id(77));
-        input.usage.count(CountedRequest { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
+        input
+            .usage
+            .count(CountedRequest { wallet: other, ..input.earlier_request(20, at(0), 1, None) });
         let other = ClientId(id(77));
         input
             .usage
             .count(CountedRequest { client: other, ..input.earlier_request(21, at(0), 10, None) });
         let other = address("rltc1qbank");
-        input
-            .usage
-            .count(CountedRequest { destination: other, ..input.earlier_request(22, at(0), 100, None) });
+        input.usage.count(CountedRequest {
+            destination: other,
+            ..input.earlier_request(22, at(0), 100, None)
+        });
         let other = PersonId(id(77));
-        input
-            .usage
-            .count(CountedRequest { initiator: other, ..input.earlier_request(23, at(0), 1_000, None) });
+        input.usage.count(CountedRequest {
+            initiator: other,
+            ..input.earlier_request(23, at(0), 1_000, None)
+        });
         for (per, sum) in [
             (LimitPer::Wallet, 1_210),
             (LimitPer::Client, 1_201),
@@ -398,7 +402,9 @@ mod tests {
     fn velocity_counts_transfers_of_the_assets_that_its_scope_names() {
         let mut input = TestTransfer::new();
         input.before(20, at(0), 1, None);
-        input.usage.count(CountedRequest { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
+        input
+            .usage
+            .count(CountedRequest { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
         let max = |transfers| VelocityLimit::Count { transfers };
         input.passes(&velocity(DAY, LimitPer::All, max(3)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(2)), "x-velocity");
@@ -424,7 +430,9 @@ mod tests {
         input.passes(&velocity(DAY, LimitPer::All, max(635)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
         // There is no price of the other asset even now.
-        input.usage.count(CountedRequest { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });
+        input
+            .usage
+            .count(CountedRequest { asset: ETH, ..input.earlier_request(22, at(0), 1, None) });
         input.is_refused(&velocity(DAY, LimitPer::All, max(1_000_000)), "x-velocity");
     }
 
@@ -436,7 +444,9 @@ mod tests {
         input.before(20, at(0), 50, None);
         input.before(21, at(0), 5, None);
         let other = WalletId(id(77));
-        input.usage.count(CountedRequest { wallet: other, ..input.earlier_request(22, at(0), 7, None) });
+        input
+            .usage
+            .count(CountedRequest { wallet: other, ..input.earlier_request(22, at(0), 7, None) });
         let mut limited = velocity(3_600, LimitPer::Wallet, units(100));
         let used = |policy: &Policy, time| {
             let used = policy.limits_used(

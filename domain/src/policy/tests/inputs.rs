@@ -44,7 +44,11 @@ pub(in crate::policy) fn rule(id: &str, demand: impl Into<RuleEffect>) -> Policy
     PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
 }
 
-pub(in crate::policy) fn scoped(id: &str, scope: Scope, demand: impl Into<RuleEffect>) -> PolicyRule {
+pub(in crate::policy) fn scoped(
+    id: &str,
+    scope: Scope,
+    demand: impl Into<RuleEffect>,
+) -> PolicyRule {
     PolicyRule { id: label(id), scope, demand: demand.into() }
 }
 

@@ -103,7 +103,10 @@ fn scope() -> impl Strategy<Value = Scope> {
 /// The scope and the demand of a rule, without what permits and ceilings can't have in their scope.
 pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
     (scope(), demand()).prop_map(|(mut scope, demand)| {
-        if matches!(demand.kind(), EffectKind::Permit | EffectKind::WalletCeiling | EffectKind::BookVelocity) {
+        if matches!(
+            demand.kind(),
+            EffectKind::Permit | EffectKind::WalletCeiling | EffectKind::BookVelocity
+        ) {
             scope.over = None;
         }
         if matches!(demand.kind(), EffectKind::WalletCeiling | EffectKind::BookVelocity) {

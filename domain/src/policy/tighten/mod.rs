@@ -2,10 +2,10 @@
 //! force at once. If in doubt, it counts as looser.
 
 use super::{
-    RuleEffect, Destination, EffectKind, Policy, PolicyRule, RuleKind, Upkeep,
+    Destination, EffectKind, Policy, PolicyRule, RuleEffect, RuleKind, Upkeep,
     rules::{asks_more, is_quorum},
 };
-use crate::{Amount, Asset, Network, Refusal, ErrorCode, Token};
+use crate::{Amount, Asset, ErrorCode, Network, Refusal, Token};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -108,8 +108,9 @@ impl Policy {
 
     /// Compares what is accepted from the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
-        let needs_clearance =
-            |rule: &PolicyRule| rule.demand.kind() == EffectKind::Cleared && rule.observers().is_none();
+        let needs_clearance = |rule: &PolicyRule| {
+            rule.demand.kind() == EffectKind::Cleared && rule.observers().is_none()
+        };
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_clearance) => {
                 return looser("the compliance server could clear what people clear now");
@@ -192,8 +193,10 @@ impl Policy {
             (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
         };
         let mut old_rules = self.rules.iter().filter(|old| old.scope.covers(&new.scope));
-        matches!(new.demand, RuleEffect::Forbid | RuleEffect::MakerNotChecker | RuleEffect::OwnWallets)
-            || new.demand.tightens(None)
+        matches!(
+            new.demand,
+            RuleEffect::Forbid | RuleEffect::MakerNotChecker | RuleEffect::OwnWallets
+        ) || new.demand.tightens(None)
             || old_rules.any(is_like)
     }
 }

@@ -250,11 +250,14 @@ fn changed() -> impl Strategy<Value = (Policy, Policy)> {
 fn shrink(demand: &mut RuleEffect) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
     match demand {
-        RuleEffect::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => less(units),
+        RuleEffect::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => {
+            less(units)
+        }
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);
         }
-        RuleEffect::FeeCap(FeeCap { max, .. }) | RuleEffect::WalletCeiling(WalletCeiling { max, .. }) => {
+        RuleEffect::FeeCap(FeeCap { max, .. })
+        | RuleEffect::WalletCeiling(WalletCeiling { max, .. }) => {
             less(max);
         }
         RuleEffect::Approvals(Approvals { require }) => {

@@ -3,8 +3,8 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, Date, PersonId, AssetAmounts, Timestamp,
-    account::{Cause, ActiveAccount, Command},
+    AccountId, Amount, AssetAmounts, Date, PersonId, Timestamp,
+    account::{ActiveAccount, Cause, Command},
     cancellation,
     decision::{clients, own_node},
     policy::{BookDebit, Label},
@@ -104,7 +104,8 @@ fn check_part(claim: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
     let Some(only_to) = &claim.only_to else { return Ok(()) };
-    ErrorCode::AccountRestricted.refuse(format!("its money is withheld, and can only go to {only_to}"))
+    ErrorCode::AccountRestricted
+        .refuse(format!("its money is withheld, and can only go to {only_to}"))
 }
 
 /// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account
@@ -163,7 +164,9 @@ impl BookedSums {
         }
         for (&account, &sum) in &given {
             // A credit covers a shortfall first, so two credits would both cover the same one.
-            if self.given.contains_key(&account) && !state.active_account(account)?.shortfall.is_zero() {
+            if self.given.contains_key(&account)
+                && !state.active_account(account)?.shortfall.is_zero()
+            {
                 return invalid(format!("an earlier booking covers the shortfall of {account}"));
             }
             give(state, account, sum, cause.clone())?;

@@ -3,7 +3,7 @@
 use super::{prelude::*, transfer::payment_under_way, withhold::deposit_facts};
 use crate::{
     Digest,
-    clearance::{ScreeningSubject, ScreeningCheck},
+    clearance::{ScreeningCheck, ScreeningSubject},
     decision::clearance,
 };
 

@@ -4,7 +4,7 @@ use super::prelude::*;
 use crate::{
     Amount, DifferenceId,
     decision::{credited_account, deposits, observers},
-    deposit::{DepositSeen, DepositOrigin},
+    deposit::{DepositOrigin, DepositSeen},
     observation::ChainFact,
     reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
 };

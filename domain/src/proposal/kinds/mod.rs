@@ -59,7 +59,7 @@ use serde::{Deserialize, Serialize};
 mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
-        Refusal, ErrorCode, State, Stream,
+        ErrorCode, Refusal, State, Stream,
         decision::{DecisionResult, Events, ask},
         labels::LabelTarget,
         policy::Quorums,

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, PersonId,
-    charter::{CharterInForce, Command, ServiceAccount, PeopleChange, PeopleChanged},
+    charter::{CharterInForce, Command, PeopleChange, PeopleChanged, ServiceAccount},
     policy::Label,
     statement::charter::{describe_key, describe_person, governance, witnesses},
 };

@@ -17,7 +17,8 @@ impl ProposalAction for ReleaseKey {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
-        let wallet = wallet.map(|wallet| phrase!("wallet {}", names.id(LabelTarget::Wallet(wallet))));
+        let wallet =
+            wallet.map(|wallet| phrase!("wallet {}", names.id(LabelTarget::Wallet(wallet))));
         Message::default()
             .field("RELEASE A KEY", "that is quarantined: signers use it again")
             .field("Key:", self.key)

@@ -62,7 +62,8 @@ fn check_fees(state: &State, rotation: &Rotation, holding: &ActiveWallet) -> Res
         return ErrorCode::RotationInvalid.refuse(reason);
     }
     if rotation.fee_cap.is_zero() {
-        return ErrorCode::RotationInvalid.refuse("the fee cap is 0, but every network takes a fee");
+        return ErrorCode::RotationInvalid
+            .refuse("the fee cap is 0, but every network takes a fee");
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     ClientId, Digest,
-    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet, MAX_CLIENTS},
+    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet, MAX_CLIENTS},
     decision::clients,
 };
 use std::collections::BTreeSet;

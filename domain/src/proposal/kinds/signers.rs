@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::{
-    charter::{Command, Enrolment, SignerConnectivity, SignerChange, SignersChanged},
+    charter::{Command, Enrolment, SignerChange, SignerConnectivity, SignersChanged},
     decision::signers::enrol,
     key::Key,
     statement::charter::{cosignatures, describe_running},

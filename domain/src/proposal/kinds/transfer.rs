@@ -129,7 +129,8 @@ fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase>
 }
 
 pub(super) fn fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
-    let client = state.active_account(account).ok().map(|claim| names.id(LabelTarget::Client(claim.client)));
+    let client =
+        state.active_account(account).ok().map(|claim| names.id(LabelTarget::Client(claim.client)));
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
 }
 

@@ -29,7 +29,9 @@ impl ProposalAction for Unfreeze {
         }
         match self.freezes.iter().find(|id| state.freezes.get(**id).is_none()) {
             None => Ok(()),
-            Some(id) => ErrorCode::FreezeState.refuse(format!("freeze {id} is not in force: omit it")),
+            Some(id) => {
+                ErrorCode::FreezeState.refuse(format!("freeze {id} is not in force: omit it"))
+            }
         }
     }
 

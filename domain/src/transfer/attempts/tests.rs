@@ -149,7 +149,10 @@ fn a_payment_is_cancelled_without_a_quorum_until_it_is_signed() {
     let signing = given::<Transfer>(attempted()).when(cancelled()).then([cancel(2, 3).into()]);
     // Signers that abstained still sign the cancellation, so from now on abstentions prove nothing.
     let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
-    assert_eq!(crate::Aggregate::decide(&signing, fail).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(
+        crate::Aggregate::decide(&signing, fail).unwrap_err().rule,
+        ErrorCode::TransferState
+    );
     assert_eq!(when_stuck(cancelled(), vec![]), Err(ErrorCode::TransferState));
 }
 

@@ -12,11 +12,11 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::{any::type_name, fmt::Display, fs};
 use strongroom_domain::{
-    AccountId, Actor, ClearanceId, ClientId, DepositId, KeyId, Network, PersonId, ProposalId, ErrorCode,
-    SignerId, Stream, TransferId, WalletId,
+    AccountId, Actor, ClearanceId, ClientId, DepositId, ErrorCode, KeyId, Network, PersonId,
+    ProposalId, SignerId, Stream, TransferId, WalletId,
     clearance::ScreeningCheck,
     labels::LabelTarget,
-    policy::{RuleEffect, EffectKind, Label, RuleText},
+    policy::{EffectKind, Label, RuleEffect, RuleText},
     proposal::Subject,
 };
 use uuid::Uuid;

@@ -89,8 +89,9 @@ pub(crate) async fn outcomes(
         sqlx::query(sql).bind(integer(after.get()))
     };
     let rows = query.fetch_all(db).await?;
-    let read =
-        |row: &PgRow| Ok(RawOutcome::from_stored(row.try_get(3)?, row.try_get(4)?, outcome_from_row(row)?));
+    let read = |row: &PgRow| {
+        Ok(RawOutcome::from_stored(row.try_get(3)?, row.try_get(4)?, outcome_from_row(row)?))
+    };
     rows.iter().map(read).collect()
 }
 

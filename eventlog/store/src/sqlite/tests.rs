@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, StatementStatus};
 use strongroom_eventlog::export::ExportReader;
-use strongroom_eventlog::{HashChain, ChainError, Position};
+use strongroom_eventlog::{ChainError, HashChain, Position};
 use tempfile::TempDir;
 
 use super::{SqliteLog, WriteLock, query, schema};
@@ -230,7 +230,8 @@ fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
 async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
     let place = Place::new();
     let log =
-        SqliteLog::open_with(place.path(), &StoreOptions { queue: 20, ..StoreOptions::default() }).unwrap();
+        SqliteLog::open_with(place.path(), &StoreOptions { queue: 20, ..StoreOptions::default() })
+            .unwrap();
     let raw = Connection::open(place.path()).unwrap();
     raw.execute_batch("BEGIN IMMEDIATE").unwrap();
     let (accepted, error) = fill(&log);

@@ -8,7 +8,7 @@ use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
-use crate::tree::{CompletedHashes, TileSource, Subtree, Tree, check_width, leaf_hashes};
+use crate::tree::{CompletedHashes, Subtree, TileSource, Tree, check_width, leaf_hashes};
 
 const LEAF_TILE: &str = "SELECT hashes FROM leaf_tiles WHERE number = ?1";
 const LEAVES: &str =

@@ -11,8 +11,8 @@ use std::task::{Context, Poll, Waker};
 
 use strongroom_store::ledger::Digest;
 use strongroom_store::{
-    Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, StoreOptions,
-    PAGE_LIMIT, Position, ReadError, ReadLog, Record, SqliteLog,
+    Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, PAGE_LIMIT,
+    Position, ReadError, ReadLog, Record, SqliteLog, StoreOptions,
 };
 use strongroom_store_testkit::BlockingLog as _;
 use strongroom_store_testkit::{append_after, append_payloads, end_of};

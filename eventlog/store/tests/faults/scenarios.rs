@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_store::{AppendError, AppendLog, OpenError, StoreOptions, ReadLog, SqliteLog};
+use strongroom_store::{AppendError, AppendLog, OpenError, ReadLog, SqliteLog, StoreOptions};
 use strongroom_store_testkit::BlockingLog as _;
 use strongroom_store_testkit::append_after;
 use tempfile::TempDir;

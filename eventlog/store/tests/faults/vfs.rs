@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sqlite_vfs::{DatabaseHandle, LockKind, OpenAccess, OpenOptions, Vfs};
 
-use strongroom_store::{OpenError, StoreOptions, SqliteLog};
+use strongroom_store::{OpenError, SqliteLog, StoreOptions};
 
 use crate::disk::{Disk, End, Fault};
 use crate::gate::Gate;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_store::{AppendLog, StoreOptions, PostgresAudit, RawLog, ReadLog};
+use strongroom_store::{AppendLog, PostgresAudit, RawLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::{audit_all, verify_all};
 

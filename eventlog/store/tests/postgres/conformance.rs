@@ -4,7 +4,7 @@
 use sqlx::Connection;
 use sqlx::postgres::PgConnection;
 use strongroom_store::ledger::PAYLOAD_LIMIT;
-use strongroom_store::{AppendError, AppendLog, LogLocation, StoreOptions, PostgresLog, ReadLog};
+use strongroom_store::{AppendError, AppendLog, LogLocation, PostgresLog, ReadLog, StoreOptions};
 use strongroom_store_testkit::verify_all;
 use strongroom_store_testkit::{
     append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,

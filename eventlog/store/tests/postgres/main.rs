@@ -28,7 +28,7 @@ mod writer;
 use std::sync::OnceLock;
 
 use cluster::Cluster;
-use strongroom_store::{StoreOptions, PostgresLog};
+use strongroom_store::{PostgresLog, StoreOptions};
 
 /// The tests share this server, and each has its own databases. Tests that kill a server start
 /// another one.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use strongroom_store::{
-    AppendLog, OpenError, StoreOptions, PostgresAudit, PostgresLog, RawLog, ReadLog,
+    AppendLog, OpenError, PostgresAudit, PostgresLog, RawLog, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::verify_all;

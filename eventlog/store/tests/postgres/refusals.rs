@@ -5,7 +5,7 @@
 //! The head also has a *term*, a number that grows each time a server opens the log. A batch of an
 //! older term is refused.
 
-use strongroom_store::{AppendLog, StoreOptions, PostgresAudit, ReadLog};
+use strongroom_store::{AppendLog, PostgresAudit, ReadLog, StoreOptions};
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::{audit_all, verify_all};
 
@@ -202,7 +202,8 @@ async fn what_was_changed_with_the_protection_off_is_found() {
         let table = change.split("strongroom_log.").nth(1).unwrap().split(' ').next().unwrap();
         let disable = format!("ALTER TABLE strongroom_log.{table} DISABLE TRIGGER ALL; {change}");
         shared().sql(database(&url), &disable);
-        let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
+        let mut audit =
+            PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
         let error = audit_all(&mut audit).await.unwrap_err().to_string();
         assert!(error.contains(says), "{change}: {error}");
     }

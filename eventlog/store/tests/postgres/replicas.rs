@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use strongroom_eventlog::Digest;
 use strongroom_store::{
-    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, StoreOptions, Position,
-    PostgresLog, ReadLog,
+    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Position,
+    PostgresLog, ReadLog, StoreOptions,
 };
 use strongroom_store_testkit::append_after;
 

@@ -2,7 +2,9 @@
 //! and no lost acknowledgement. Whoever opens the log starts a new *term*, and the database refuses
 //! batches of older ones.
 
-use strongroom_store::{AppendError, AppendLog, Head, OpenError, StoreOptions, PostgresLog, ReadLog};
+use strongroom_store::{
+    AppendError, AppendLog, Head, OpenError, PostgresLog, ReadLog, StoreOptions,
+};
 use strongroom_store_testkit::append_after;
 use strongroom_store_testkit::verify_all;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
-    AppendError, OpenError, StoreOptions, Position, PostgresAudit, PostgresLog, RawLog,
+    AppendError, OpenError, Position, PostgresAudit, PostgresLog, RawLog, StoreOptions,
 };
 use strongroom_store_testkit::{Shared, TreeTables, answered, audit_all, request, requested};
 

@@ -185,7 +185,8 @@ impl Explain {
             }
             Ok(())
         })?;
-        let not_there = || Finding::from_fault(Fault::NotThere, format!("{subject} is not in this log"));
+        let not_there =
+            || Finding::from_fault(Fault::NotThere, format!("{subject} is not in this log"));
         let charter = verifier.charter()?;
         let chapters = chapters
             .into_iter()

@@ -129,7 +129,9 @@ impl Narrator<'_> {
             lines.push(format!("The destination is known as {known_as}."));
             lines.push(format!("Rules that were checked: {}.", listed(rules)));
             lines.extend(unusual.iter().map(|circumstance| match circumstance {
-                TransferAnomaly::FirstPayment => "Unusual: the first payment to this destination.".into(),
+                TransferAnomaly::FirstPayment => {
+                    "Unusual: the first payment to this destination.".into()
+                }
                 TransferAnomaly::LargestAmount { so_far } => {
                     format!("Unusual: the largest payment there so far was {so_far} base units.")
                 }

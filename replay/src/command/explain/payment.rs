@@ -3,13 +3,13 @@
 use super::narrator::{Narrator, listed, needed, with_details};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
-    AccountId, Amount, Intent, Stream, AssetAmounts, Txid,
+    AccountId, Amount, AssetAmounts, Intent, Stream, Txid,
     account::{AccountEvent, Cause},
     deposit::BlockRef,
     labels::LabelTarget,
     transfer::{
-        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed, InternalTransfer,
-        Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
+        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed,
+        InternalTransfer, Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
     },
     wallet::WalletEvent,
 };

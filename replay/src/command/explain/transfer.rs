@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     Txid,
-    clearance::{ScreeningSubject, ScreeningAuthor, ClearanceEvent, ScreeningVerdict},
+    clearance::{ClearanceEvent, ScreeningAuthor, ScreeningSubject, ScreeningVerdict},
     clearance_status,
     freeze::FreezeEvent,
     proposal::{Answers, Opened, ProposalEvent, Subject},
@@ -75,7 +75,8 @@ impl Story for TransferStory {
     }
 
     fn subject_state(&self, state: &State) -> Option<SubjectState> {
-        let clearing = clearance_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
+        let clearing =
+            clearance_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
         let waiting = clearing.and_then(|clearing| clearing.waiting());
         Some(SubjectState { state: self.state?, label: None, waiting })
     }
@@ -230,7 +231,9 @@ fn describe_clearance(event: &ClearanceEvent) -> String {
     let verdict = match answered.answer {
         ScreeningVerdict::Clear => format!("Compliance cleared it: {check}."),
         ScreeningVerdict::Refuse => format!("Compliance refused it: {check}."),
-        ScreeningVerdict::Waiting(on) => format!("The check {check} waited for {}.", on.described()),
+        ScreeningVerdict::Waiting(on) => {
+            format!("The check {check} waited for {}.", on.described())
+        }
     };
     let author = match &answered.author {
         ScreeningAuthor::Server { until, signed } => {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{ExtraUserConfigFile, CliOutput, parse_label, read_file, read_json};
+use strongroom_cli::{CliOutput, ExtraUserConfigFile, parse_label, read_file, read_json};
 use strongroom_domain::{
     ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
@@ -21,7 +21,7 @@ use strongroom_store::LogLocation;
 use crate::{
     NameIndex,
     names::compare_names,
-    private::{Kind, OfficerDirective, DirectiveSignature, Person, Record, Store, open_tables},
+    private::{DirectiveSignature, Kind, OfficerDirective, Person, Record, Store, open_tables},
     server::Config,
     upkeep::{backup_was_tested, kept_until, left_at, request_erasure},
 };
@@ -169,7 +169,12 @@ impl Add {
 
 /// Prints the entries of sanctions lists with names like the subject's. Leaves out those of which officers have said
 /// that they are somebody else.
-fn names(config: &Config, subject: SubjectId, reader: PersonId, say: &mut CliOutput<'_>) -> Result<()> {
+fn names(
+    config: &Config,
+    subject: SubjectId,
+    reader: PersonId,
+    say: &mut CliOutput<'_>,
+) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let desk = config.desk(Some(&log_copy))?;
     desk.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;

@@ -24,7 +24,7 @@ use strongroom_domain::{
     Bytes, Digest, PersonId, ProposalId, State, Timestamp,
     approval_key::VoteEvidence,
     can_answer,
-    clearance::{ScreeningSubject, ScreeningCheck},
+    clearance::{ScreeningCheck, ScreeningSubject},
     deposit::WithheldOutcome,
     proposal::{Answers, Subject},
     proposal_context,

@@ -47,7 +47,8 @@ pub(super) async fn answer(
     Json(Answer { mailbox, about, agree, reason }): Json<Answer>,
 ) -> Result<Json<Value>, Problem> {
     let reason = format!("{reason} ({})", officer.person);
-    let answer = move |desk: &ComplianceStore| desk.answer(mailbox, &about, agree == "yes", &reason);
+    let answer =
+        move |desk: &ComplianceStore| desk.answer(mailbox, &about, agree == "yes", &reason);
     let record = officer.site.desk.run(answer).await.map_err(Failure::from)?;
     Ok(Json(json!({ "record": record })))
 }

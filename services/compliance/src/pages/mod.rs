@@ -24,7 +24,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::Failure,
-    rest::{SignInState, Problem, limits::time, signing_in, system::protect},
+    rest::{Problem, SignInState, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
 use strongroom_console::{
@@ -32,12 +32,12 @@ use strongroom_console::{
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
-use strongroom_domain::{PersonId, Refusal, ErrorCode, Timestamp, charter::Role};
+use strongroom_domain::{ErrorCode, PersonId, Refusal, Timestamp, charter::Role};
 use strongroom_worker::StepError;
 
 use background::ListEntries;
 
-use crate::{CustodyClient, ComplianceStore, cases::Cases, private::StoreError};
+use crate::{ComplianceStore, CustodyClient, cases::Cases, private::StoreError};
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;

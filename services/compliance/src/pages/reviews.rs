@@ -18,7 +18,7 @@ use strongroom_console::{
 };
 use strongroom_domain::{
     ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
-    clearance::{ScreeningSubject, ScreeningCheck},
+    clearance::{ScreeningCheck, ScreeningSubject},
     labels::LabelTarget,
     subjects::Purpose,
 };
@@ -105,7 +105,9 @@ pub(super) fn check_name(check: &ScreeningCheck) -> String {
     match check {
         ScreeningCheck::Lists => "Sanctions lists".to_owned(),
         ScreeningCheck::Service(service) => format!("Screening: {service}"),
-        ScreeningCheck::TravelRule | ScreeningCheck::Ownership | ScreeningCheck::Observers(_) => words(&check.to_string()),
+        ScreeningCheck::TravelRule | ScreeningCheck::Ownership | ScreeningCheck::Observers(_) => {
+            words(&check.to_string())
+        }
     }
 }
 
@@ -149,7 +151,9 @@ pub(super) async fn page(
 ) -> Result<Page, Problem> {
     let now = officer.now;
     let reader = officer.person;
-    let after = after_transfer.map(ScreeningSubject::Transfer).or(after_deposit.map(ScreeningSubject::Deposit));
+    let after = after_transfer
+        .map(ScreeningSubject::Transfer)
+        .or(after_deposit.map(ScreeningSubject::Deposit));
     let (payments, last) = officer.site.custody.read(|state| {
         let payments = open_payments(state, after.as_ref());
         collect_page(payments, |about| waiting_payment(state, about, now))

@@ -14,7 +14,7 @@ mod renewal;
 mod tables;
 
 pub use disclosure::Recipient;
-pub use order::{OfficerDirective, DirectiveSignature};
+pub use order::{DirectiveSignature, OfficerDirective};
 pub use record::{Disclosure, Hold, Kind, NotListed, Person, Record, RecordHead};
 pub use tables::{Row, Swap, Tables, open as open_tables};
 

@@ -5,8 +5,8 @@ use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp, approval_key::VoteEvidence,
-    charter::Role, policy::Quorums, subjects::Purpose,
+    Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp,
+    approval_key::VoteEvidence, charter::Role, policy::Quorums, subjects::Purpose,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ pub use names::ListedNames;
 pub use oracle::{OracleConfig, SanctionsOracle};
 
 use crate::{
-    CustodyClient, ComplianceStore,
+    ComplianceStore, CustodyClient,
     custody::ANSWER_VALIDITY_S,
     names::rules,
     payment::{Payment, changed_by, is_open, topic_of},
@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
     Address, ClearanceStatus, ClientId, Date, Digest, Network, State, SubjectId,
     charter::Role,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clearance_status,
     policy::{Label, ScreeningOutcome},
     subjects::Purpose,
@@ -227,7 +227,7 @@ impl Job for Screening {
 
 #[cfg(test)]
 mod tests {
-    use super::{ScreeningSubject, BTreeSet, Date, Person, Question, ScreeningQuery};
+    use super::{BTreeSet, Date, Person, Question, ScreeningQuery, ScreeningSubject};
     use strongroom_domain::{Timestamp, TransferId};
     use uuid::Uuid;
 

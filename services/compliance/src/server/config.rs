@@ -12,7 +12,7 @@ use serde::Deserialize;
 use strongroom_cli::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
-use strongroom_keystore::{KeyStores, Sealing, HsmConfig, VaultConfig};
+use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultConfig};
 use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
@@ -22,10 +22,10 @@ use strongroom_webhooks::WebhookConfig;
 
 use super::{failed, site::PagesConfig};
 use crate::{
-    CustodyClient, ComplianceStore, NameIndex,
+    ComplianceStore, CustodyClient, NameIndex,
     private::{Store, open_tables},
     screening::OracleConfig,
-    travel::{Institution, TrpClient, TravelRuleService},
+    travel::{Institution, TravelRuleService, TrpClient},
 };
 
 /// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.

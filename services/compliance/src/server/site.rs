@@ -7,7 +7,7 @@ use serde::Deserialize;
 use strongroom_api::{
     config::{Limits, SignInConfig},
     connections::Serving,
-    rest::{SignInState, RateLimits},
+    rest::{RateLimits, SignInState},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
 use strongroom_credentials::ServiceKind;
@@ -17,7 +17,7 @@ use tokio::{net::TcpListener, sync::watch};
 
 use super::{Config, failed};
 use crate::{
-    CustodyClient, ComplianceStore, Intake,
+    ComplianceStore, CustodyClient, Intake,
     pages::{Site, router},
 };
 use anyhow::Result;

@@ -25,7 +25,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::travel::{TrpReply, Institution, Task, TravelRuleService, VERSION, key_of};
+use crate::travel::{Institution, Task, TravelRuleService, TrpReply, VERSION, key_of};
 
 /// The longest message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 256 * 1024;

@@ -13,7 +13,7 @@ use super::{
 use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
     DepositId, Digest, Timestamp,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, AddressOwnershipProof, ScreeningVerdict},
+    clearance::{AddressOwnershipProof, Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::Deposit,
     subjects::Purpose,
 };
@@ -45,7 +45,8 @@ impl TravelRuleService {
             else {
                 return None;
             };
-            Payment::from_state(state, &ScreeningSubject::Deposit(id)).zip(state.tokens().decimals(seen.asset))
+            Payment::from_state(state, &ScreeningSubject::Deposit(id))
+                .zip(state.tokens().decimals(seen.asset))
         })
     }
 
@@ -78,7 +79,9 @@ impl TravelRuleService {
                     (ScreeningVerdict::Clear, Some(inquiry))
                 }
                 (Origin::Own, _) => (ScreeningVerdict::Clear, None),
-                (Origin::Mismatch(inquiry), _) => (ScreeningVerdict::Waiting(Party::People), Some(inquiry)),
+                (Origin::Mismatch(inquiry), _) => {
+                    (ScreeningVerdict::Waiting(Party::People), Some(inquiry))
+                }
                 (Origin::Unknown, _) => (self.without_origin(&about, &check), None),
             };
             next = self.answer(about.clone(), check, verdict, record).await?;
@@ -165,7 +168,8 @@ impl TravelRuleService {
                 && is_test_payment(&messages, payment, now)
                 && !has_proven(&messages, id)
             {
-                let proof = Message::Proven(AddressOwnershipProof::Payment { at: now, deposit: id });
+                let proof =
+                    Message::Proven(AddressOwnershipProof::Payment { at: now, deposit: id });
                 self.note(client, mailbox, proof).await?;
                 return Ok((false, Next::Continue));
             }

@@ -17,7 +17,7 @@ use serde_json::Value;
 use strongroom_chains::{least_payment, messages};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
-    clearance::{ScreeningSubject, AddressOwnershipProof},
+    clearance::{AddressOwnershipProof, ScreeningSubject},
     policy::Label,
     statement,
 };
@@ -162,7 +162,10 @@ impl ComplianceStore {
             ));
         }
         let signature = signature.to_owned();
-        self.add_about_payee(paid, &Message::Proven(AddressOwnershipProof::Message { at, nonce, signature }))
+        self.add_about_payee(
+            paid,
+            &Message::Proven(AddressOwnershipProof::Message { at, nonce, signature }),
+        )
     }
 
     /// Returns what a client must pay from the address within an hour, to an address of theirs here.

@@ -71,7 +71,10 @@ impl Job for TravelRuleService {
     }
 
     fn dependency(&self, task: &Task) -> String {
-        let is_local = matches!(task, Task::About(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. }));
+        let is_local = matches!(
+            task,
+            Task::About(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. })
+        );
         if is_local { "log" } else { "other institutions" }.to_owned()
     }
 

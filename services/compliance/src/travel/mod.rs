@@ -26,7 +26,7 @@ pub use post::{TrpClient, key_of};
 pub use trp::{Identifiers, VERSION};
 
 use crate::{
-    CustodyClient, ComplianceStore, NameIndex,
+    ComplianceStore, CustodyClient, NameIndex,
     custody::ANSWER_VALIDITY_S,
     names,
     private::{Dated, GENERAL, Kind, Person, Record, Store, StoreError},
@@ -37,7 +37,10 @@ use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
     SubjectId, Timestamp, Txid,
-    clearance::{ScreeningSubject, ScreeningCheck, NewestAnswer, Party, AddressOwnershipProof, ScreeningVerdict},
+    clearance::{
+        AddressOwnershipProof, NewestAnswer, Party, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
     clearance_status,
     counterparties::Counterparty,
     newest_answer,
@@ -249,7 +252,8 @@ impl TravelRuleService {
         record: Option<Digest>,
     ) -> Result<Next, StepError> {
         let answer = self.custody.apply_reviews(&about, &check, answer)?;
-        if let (ScreeningVerdict::Waiting(party), Some(newest)) = (answer, self.newest(&about, &check))
+        if let (ScreeningVerdict::Waiting(party), Some(newest)) =
+            (answer, self.newest(&about, &check))
             && newest.answer == answer
         {
             let reason = format!("{about}: {check} waits for {}", party.described());
@@ -261,7 +265,11 @@ impl TravelRuleService {
     }
 
     /// The policy's verdict if nobody has answered since `asked_at`. `None` until its number of working days is over.
-    fn unanswered(&self, asked_at: Option<Timestamp>, country: Option<&str>) -> Option<ScreeningVerdict> {
+    fn unanswered(
+        &self,
+        asked_at: Option<Timestamp>,
+        country: Option<&str>,
+    ) -> Option<ScreeningVerdict> {
         let now = self.now();
         self.custody.read(|state| {
             let rules = rules(state)?;

@@ -17,7 +17,10 @@ use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, TransferId,
     charter::Role,
-    clearance::{ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, Party, AddressOwnershipProof, ScreeningVerdict},
+    clearance::{
+        AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
     counterparties::Counterparty,
     policy::Label,
     subjects::Purpose,
@@ -128,7 +131,8 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         match payee(messages) {
             Some((record, Payee { holder: Holder::Payee, .. })) => {
-                self.answer(about, check, ScreeningVerdict::Waiting(Party::People), Some(record)).await
+                self.answer(about, check, ScreeningVerdict::Waiting(Party::People), Some(record))
+                    .await
             }
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
                 self.answer(about, check, ScreeningVerdict::Clear, Some(record)).await
@@ -138,7 +142,8 @@ impl TravelRuleService {
             Some((_, Payee { holder: Holder::Client, .. })) | None => {
                 let network = payment.network;
                 let address = payment.address.clone();
-                let own_address = ScreeningSubject::Address { network, address, client: payment.client };
+                let own_address =
+                    ScreeningSubject::Address { network, address, client: payment.client };
                 match (self.valid_proof(&own_address), self.newest(&about, &check)) {
                     (Some(proof), Some(_)) => {
                         self.answer(about, check, ScreeningVerdict::Clear, proof.record).await
@@ -157,8 +162,9 @@ impl TravelRuleService {
         messages: &[StoredMessage],
     ) -> Result<Next, StepError> {
         let days = self.custody.read(|state| rules(state).map_or(0, |rules| rules.proof_days));
-        let valid_until =
-            |proof: &AddressOwnershipProof| proof.at().plus_seconds(u64::from(days).saturating_mul(86_400));
+        let valid_until = |proof: &AddressOwnershipProof| {
+            proof.at().plus_seconds(u64::from(days).saturating_mul(86_400))
+        };
         let proof = messages.iter().rev().find_map(|(record, _, message)| {
             if let Message::Proven(proof) = message { Some((*record, proof.clone())) } else { None }
         });
@@ -167,8 +173,10 @@ impl TravelRuleService {
         else {
             return self.answer(about, check, ScreeningVerdict::Waiting(Party::Client), None).await;
         };
-        let author =
-            ScreeningAuthor::Server { until: valid_until(&proof), signed: self.custody.unsigned()?.1 };
+        let author = ScreeningAuthor::Server {
+            until: valid_until(&proof),
+            signed: self.custody.unsigned()?.1,
+        };
         let answered = Answered {
             about,
             check,
@@ -188,21 +196,31 @@ impl TravelRuleService {
         verdict: ScreeningVerdict,
         record: Digest,
     ) -> Result<Next, StepError> {
-        self.answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, Some(record)).await
+        self.answer(
+            ScreeningSubject::Transfer(id),
+            ScreeningCheck::TravelRule,
+            verdict,
+            Some(record),
+        )
+        .await
     }
 
     async fn travel_rule(&self, transfer: &CheckedTransfer) -> Result<Next, StepError> {
         let id = transfer.id;
         let Some((record, payee)) = payee(&transfer.messages) else {
             let verdict = ScreeningVerdict::Waiting(Party::Client);
-            return self.answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None).await;
+            return self
+                .answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None)
+                .await;
         };
         let person = payee.person.clone();
         let names = self.names.clone();
         if payee.holder != Holder::Client
             && !self.desk.run(move |_| names.matches(&person)).await?.is_empty()
         {
-            return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record).await;
+            return self
+                .answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record)
+                .await;
         }
         match &payee.holder {
             // No other institution is involved, so nobody else must know.
@@ -213,7 +231,9 @@ impl TravelRuleService {
                 let Some((travel_address, counterparty)) = self.institution_at(address, self.now())
                 else {
                     // Officers must admit the institution first.
-                    return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record).await;
+                    return self
+                        .answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record)
+                        .await;
                 };
                 let payee =
                     ReachablePayee { person: payee.person, record, travel_address, counterparty };
@@ -366,8 +386,11 @@ impl TravelRuleService {
         let newest = self.newest(&ScreeningSubject::Transfer(id), &ScreeningCheck::TravelRule);
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
         let late = self.unanswered(asked_at, None);
-        let next =
-            self.answer_transfer(id, late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty)), record);
+        let next = self.answer_transfer(
+            id,
+            late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty)),
+            record,
+        );
         Ok(match next.await? {
             Next::Wait(wait) if late.is_none() => {
                 let action =
@@ -390,7 +413,9 @@ impl TravelRuleService {
         let trp_message = match (transfer.as_ref().and_then(transaction), &transfer) {
             (Some(paid), _) => TrpMessage::Paid(paid.to_string()),
             // The institution was told before, unless this server was down for days.
-            (None, Some(Transfer::Closed(ClosedTransfer::Confirmed))) => return self.finish(task).await,
+            (None, Some(Transfer::Closed(ClosedTransfer::Confirmed))) => {
+                return self.finish(task).await;
+            }
             (None, Some(Transfer::Closed(_))) => {
                 TrpMessage::Cancelled("the transfer ended without a payment".to_owned())
             }

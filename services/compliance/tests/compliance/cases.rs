@@ -11,7 +11,7 @@ use strongroom_chains_testkit::{
 use strongroom_compliance::{cases::Cases, for_officers, travel::Holder};
 use strongroom_domain::{
     Digest,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
 };
 use strongroom_domain_testkit::names::{CLIENT, MAKER, clock};
 
@@ -59,7 +59,10 @@ async fn a_payment_can_still_be_stopped_after_it_was_cleared() {
     vasp.work().await;
     assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     vasp.custody.review(transfer.clone()).await.unwrap();
-    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Waiting(Party::People)));
+    assert_eq!(
+        vasp.answer(&transfer, &ScreeningCheck::TravelRule),
+        Some(ScreeningVerdict::Waiting(Party::People))
+    );
 }
 
 /// The proof counts for every payment to the address, but not against a suspicion.

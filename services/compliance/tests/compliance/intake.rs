@@ -13,7 +13,7 @@ use std::{
 };
 use strongroom_api::{
     config::{Limits, SignInConfig},
-    rest::{SignInState, RateLimits},
+    rest::{RateLimits, SignInState},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
 use strongroom_chains_testkit::{
@@ -33,7 +33,7 @@ use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
     charter::Role,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::ClientStatus,
     policy::ClientRules,
     proposal::SetClientStatus,
@@ -222,7 +222,8 @@ async fn a_new_client_is_stored_once_and_admitted() {
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
     assert_eq!(people(&intake.vasp.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let machine = machine_id(ACCOUNTING);
-    let noted = AccessLogEntry::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
+    let noted =
+        AccessLogEntry::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
     assert_eq!(intake.vasp.journal(), [noted]);
 }
 

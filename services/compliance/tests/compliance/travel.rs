@@ -9,7 +9,7 @@
 use crate::{peer::Peer, vasp::VaspServers};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fs};
-use strongroom_chains::{WalletContext, Sender, hd::coin_type, messages};
+use strongroom_chains::{Sender, WalletContext, hd::coin_type, messages};
 use strongroom_chains_testkit::{
     Steps as _,
     ids::{ETH, SECURITY_OFFICER, transfer},
@@ -24,7 +24,7 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, Bytes, ClientId,
-    clearance::{ScreeningSubject, ScreeningCheck, Party, ScreeningVerdict},
+    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     counterparties::Counterparty,
     key::ActiveKey,
     subjects::Purpose,
@@ -284,7 +284,10 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
         let transaction = TRANSACTION.replace('5', number);
         let deposit = vasp.receive(&transaction, ETHER, &stranger()).await;
         vasp.work().await;
-        assert_eq!(vasp.answer(&deposit, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
+        assert_eq!(
+            vasp.answer(&deposit, &ScreeningCheck::TravelRule),
+            Some(ScreeningVerdict::Clear)
+        );
         // The sender doesn't know that it arrived.
         assert_eq!(peer.send_as(&message)["status"], 200);
         vasp.work().await;
@@ -304,7 +307,9 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
     let second = vasp.receive(&TRANSACTION.replace('5', "6"), ETHER, &stranger()).await;
     vasp.work_at_once().await;
-    let is_clear = |deposit| vasp.answer(deposit, &ScreeningCheck::TravelRule) == Some(ScreeningVerdict::Clear);
+    let is_clear = |deposit| {
+        vasp.answer(deposit, &ScreeningCheck::TravelRule) == Some(ScreeningVerdict::Clear)
+    };
     assert_ne!(is_clear(&first), is_clear(&second));
 }
 
@@ -390,7 +395,10 @@ async fn a_signature_proves_one_address_of_one_client() {
     let client = CLIENT;
     let own = ScreeningSubject::Address { network, address: address.clone(), client };
     vasp.work().await;
-    assert_eq!(vasp.answer(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Waiting(Party::Client)));
+    assert_eq!(
+        vasp.answer(&own, &ScreeningCheck::Ownership),
+        Some(ScreeningVerdict::Waiting(Party::Client))
+    );
 
     let own_address = (CLIENT, ETH.network, &address);
     let text = vasp.desk().challenge(own_address).unwrap();
@@ -423,7 +431,8 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     let asset = network.native_asset();
     let amount = vasp.desk().test_payment((client, network, &address), asset, 18).unwrap().units();
     let own = ScreeningSubject::Address { network, address: address.clone(), client };
-    let is_proven = || vasp.answer(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
+    let is_proven =
+        || vasp.answer(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
     let payments = [(&stranger(), amount), (&address, amount + 1), (&address, amount)];
     for (number, (from, amount)) in payments.into_iter().enumerate() {
         assert!(!is_proven(), "payment {number}");

@@ -30,21 +30,21 @@ use strongroom_chains_testkit::{
 };
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
-    CustodyClient, ComplianceStore, NameIndex, PersonalDataJob, UpkeepProgress,
+    ComplianceStore, CustodyClient, NameIndex, PersonalDataJob, UpkeepProgress,
     journal::AccessLogEntry,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
-    travel::{Holder, Institution, Payee, TrpClient, Task, TravelRuleService},
+    travel::{Holder, Institution, Payee, Task, TravelRuleService, TrpClient},
 };
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, PersonId,
     charter::{Governance, PeopleChange, Role},
-    clearance::{ScreeningSubject, Answered, ScreeningCheck, ClearanceEvent, ScreeningVerdict},
-    clients::{ClientStatusAuthor, ClientStatus, ClientStatusSet},
+    clearance::{Answered, ClearanceEvent, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
     policy::{
-        Cleared, ClientRules, ComplianceRules, RuleEffect, KeepYears, Label, ListRules,
+        Cleared, ClientRules, ComplianceRules, KeepYears, Label, ListRules, RuleEffect,
         ScreeningOutcome, TravelRules,
     },
     proposal::{ProposedClearance, SetClientStatus, Subject},
@@ -114,7 +114,9 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     let rights = PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() };
     ledger.pass_proposal(Subject::People(rights));
     let mut policy = ledger.next_policy();
-    for (id, check) in [("messages", ScreeningCheck::TravelRule), ("proofs", ScreeningCheck::Ownership)] {
+    for (id, check) in
+        [("messages", ScreeningCheck::TravelRule), ("proofs", ScreeningCheck::Ownership)]
+    {
         let demand = RuleEffect::Cleared(Cleared { check, max_age_s: DAY_S });
         policy.rules.push(rule(id, demand));
     }
@@ -224,12 +226,14 @@ impl VaspServers {
         let machine = SERVER;
         let sign = Arc::new(sign);
         let settings = ConnectionSettings { data: data.clone(), server, genesis, machine, sign };
-        let custody = CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
+        let custody =
+            CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let desk = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data).unwrap();
+        let desk = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data)
+            .unwrap();
         let store = Arc::clone(&desk.store);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
@@ -406,7 +410,12 @@ impl VaspServers {
     }
 
     /// Two compliance officers clear what waits for them.
-    pub(crate) async fn clear(&self, about: ScreeningSubject, check: ScreeningCheck, record: Digest) {
+    pub(crate) async fn clear(
+        &self,
+        about: ScreeningSubject,
+        check: ScreeningCheck,
+        record: Digest,
+    ) {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         ledger.pass_proposal(ProposedClearance { about, check, record }.into());
@@ -447,7 +456,11 @@ impl VaspServers {
     }
 
     /// The newest answer of a check.
-    pub(crate) fn answer(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<ScreeningVerdict> {
+    pub(crate) fn answer(
+        &self,
+        about: &ScreeningSubject,
+        check: &ScreeningCheck,
+    ) -> Option<ScreeningVerdict> {
         self.custody.read(|state| {
             state.clearances.get(&about.id())?.newest(check).map(|newest| newest.answer)
         })
@@ -474,7 +487,12 @@ impl VaspServers {
     }
 
     /// A transaction pays this to the client's address. Enough blocks follow.
-    pub(crate) async fn receive(&self, txid: &str, amount: u128, from: &Address) -> ScreeningSubject {
+    pub(crate) async fn receive(
+        &self,
+        txid: &str,
+        amount: u128,
+        from: &Address,
+    ) -> ScreeningSubject {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
         let deposit = DepositId::derive(ETH.network, txid);

@@ -45,7 +45,8 @@ fn erased_data_is_in_no_file_or_readable_backup() {
     renew(&store, day(7)).unwrap();
     // A backup under the new key was tested.
     let tested = store.day().unwrap();
-    let oldest = store.destroy_old(Some(tested), Date::from_timestamp(Timestamp::EPOCH), day(8)).unwrap();
+    let oldest =
+        store.destroy_old(Some(tested), Date::from_timestamp(Timestamp::EPOCH), day(8)).unwrap();
     assert_eq!(oldest, Some(tested));
     is_nowhere(home.path(), CANARY);
     let old = open(&backup, &token, Vec::new());
@@ -113,7 +114,10 @@ fn old_wrapping_keys_are_destroyed_within_thirty_days() {
         let destroyed = store.destroy_old(None, oldest_backup, day(today)).unwrap();
         oldest_backup = destroyed.unwrap_or(oldest_backup);
         let oldest: Date = token.names()[0].parse().unwrap();
-        assert!(oldest.plus(30) >= Date::from_timestamp(day(today)), "{oldest} is left on day {today}");
+        assert!(
+            oldest.plus(30) >= Date::from_timestamp(day(today)),
+            "{oldest} is left on day {today}"
+        );
     }
     assert_eq!(names(&store, 1, Purpose::Identity), ["Somebody"]);
     // One for each of the last weeks.

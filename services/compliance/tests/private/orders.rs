@@ -1,7 +1,7 @@
 //! Several compliance officers together decide who gets personal data, and what is kept for longer.
 
 use crate::{Token, add, day, open, subject};
-use strongroom_compliance::private::{Kind, OfficerDirective, DirectiveSignature, StoreError};
+use strongroom_compliance::private::{DirectiveSignature, Kind, OfficerDirective, StoreError};
 use strongroom_domain::{PersonId, State, subjects::Purpose};
 use strongroom_domain_testkit::{
     TestLedger,
@@ -33,7 +33,8 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
     let record = add(&store, 1, Purpose::Identity, "Somebody");
     let to = "the auditor".to_owned();
     let reason = "the yearly audit".to_owned();
-    let disclose = OfficerDirective::Disclose { records: [record].into(), to, reason, is_secret: false };
+    let disclose =
+        OfficerDirective::Disclose { records: [record].into(), to, reason, is_secret: false };
     let law = "a court order".to_owned();
     let much_later = day(900);
     let hold = OfficerDirective::Hold { subject: subject(1), law, until: much_later };

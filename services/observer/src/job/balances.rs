@@ -12,7 +12,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     fact_content, missing_observers,
     observation::ChainFact,
-    reconciliation::{ReconciledRecord, DifferenceKind, Gap},
+    reconciliation::{DifferenceKind, Gap, ReconciledRecord},
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
 };
@@ -316,8 +316,10 @@ async fn holds_reserve(
     result: &ScanResult,
 ) -> Result<bool, StepError> {
     let missing = |asset| {
-        let balance =
-            result.balances.iter().find(|balance| balance.about() == ReconciledRecord::Balance(wallet, asset));
+        let balance = result
+            .balances
+            .iter()
+            .find(|balance| balance.about() == ReconciledRecord::Balance(wallet, asset));
         match balance.map(DifferenceKind::gap) {
             Some(Gap::Less(missing)) => missing,
             Some(Gap::None | Gap::More(_)) | None => Amount::ZERO,

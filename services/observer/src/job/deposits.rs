@@ -4,7 +4,7 @@
 use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
 use strongroom_domain::{
     Command, DepositId, Digest, Network, State, decide,
-    deposit::{Deposit, DepositSeen, DepositOrigin},
+    deposit::{Deposit, DepositOrigin, DepositSeen},
     fact_content, is_from_unrecorded_payment,
     observation::ChainFact,
 };

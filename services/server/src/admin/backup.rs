@@ -191,7 +191,8 @@ async fn configured_state(config: &Config, sealer: &Arc<Sealer>) -> Result<Serve
 
 async fn backup_state(backup: &DataDirectory, sealer: &Arc<Sealer>) -> Result<ServerState> {
     let log = LogLocation::Sqlite(backup.log());
-    Ok(ServerState::open(&log, &StoreOptions::default(), &backup.state(), Arc::clone(sealer)).await?)
+    Ok(ServerState::open(&log, &StoreOptions::default(), &backup.state(), Arc::clone(sealer))
+        .await?)
 }
 
 /// Fails if `target` is the folder `source` itself, or has the keys of another server than the one of `files`.

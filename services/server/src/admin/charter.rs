@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::{
-    access::{ApiTokenScope, Grant, ApiTokens},
+    access::{ApiTokenScope, ApiTokens, Grant},
     config::Config,
     names,
 };

@@ -18,7 +18,10 @@ use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
-    charter::{CharterText, Enrolment, Governance, SignerConnectivity, OutsideWitness, Person, Role, Witnessing},
+    charter::{
+        CharterText, Enrolment, Governance, OutsideWitness, Person, Role, SignerConnectivity,
+        Witnessing,
+    },
     policy::Label,
     signer::SignerBuild,
 };
@@ -249,7 +252,7 @@ mod tests {
     use std::path::Path;
 
     use ed25519_dalek::SigningKey;
-    use strongroom_domain::{Refusal, ErrorCode, charter::ML_DSA_44_KEY_BYTES};
+    use strongroom_domain::{ErrorCode, Refusal, charter::ML_DSA_44_KEY_BYTES};
 
     use super::*;
 

@@ -10,7 +10,7 @@ use strongroom_domain::{RecordedEntry, State, audit::VerifiedState};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
-    AppendLog, LocationError, LogLocation, OpenError, StoreOptions, PAGE_LIMIT, RawLog, RawRow,
+    AppendLog, LocationError, LogLocation, OpenError, PAGE_LIMIT, RawLog, RawRow, StoreOptions,
 };
 
 use crate::{data_directory::DataDirectory, log_backend};

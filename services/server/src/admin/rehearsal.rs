@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use strongroom_domain::{
     Event, RecordedEntry, State,
-    policy::{AllowlistDates, PolicyInput, PolicyContext, Policy, PolicyDecision},
+    policy::{AllowlistDates, Policy, PolicyContext, PolicyDecision, PolicyInput},
     transfer::{Requested, TransferEvent},
 };
 
@@ -18,7 +18,11 @@ pub(crate) struct Rehearsed {
 }
 
 /// Returns `None` if the entry doesn't request a transfer. `before` is the state before the entry.
-pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &RecordedEntry) -> Option<Rehearsed> {
+pub(crate) fn rehearse(
+    policy: &Policy,
+    before: &State,
+    recorded: &RecordedEntry,
+) -> Option<Rehearsed> {
     let requested = recorded.events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         Some(requested)

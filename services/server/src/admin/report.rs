@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_cli::{ExtraUserConfigFile, CliOutput};
+use strongroom_cli::{CliOutput, ExtraUserConfigFile};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,

@@ -18,7 +18,7 @@ use indicatif::ProgressBar;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_chains::wallet_lines;
-use strongroom_cli::{ExtraUserConfigFile, CliOutput, cant_write, wait_for};
+use strongroom_cli::{CliOutput, ExtraUserConfigFile, cant_write, wait_for};
 use strongroom_domain::{
     Bytes, Event, LogId, RecordedEntry, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},

@@ -8,13 +8,13 @@ use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
-    access::{ApiTokenScope, Grant, ApiTokens, network, role_of},
+    access::{ApiTokenScope, ApiTokens, Grant, network, role_of},
     config::Config,
 };
 use strongroom_cli::{CliOutput, wait_for};
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
-    Aggregate as _, ClientId, Event, PersonId, RecordedEntry, Refusal, ErrorCode, Timestamp,
+    Aggregate as _, ClientId, ErrorCode, Event, PersonId, RecordedEntry, Refusal, Timestamp,
     charter::{Charter, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
@@ -203,7 +203,8 @@ mod tests {
         let sealer = Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
         let log = LogLocation::Sqlite(folder.path().join("log.db"));
         let file = folder.path().join("state.db");
-        let state = ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
+        let state =
+            ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
         let tokens = ApiTokens(state.unwrap());
         let roles = BTreeSet::from([Role::Auditor]);
         let grant = Grant { person: random_person(), roles, bounds: ApiTokenScope::default() };

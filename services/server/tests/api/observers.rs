@@ -9,7 +9,7 @@ use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Digest, LogId, Network, PersonId, WalletId,
-    charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature},
+    charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
@@ -95,8 +95,11 @@ impl AwaitedDeposit {
     /// The body of an observation that the key of this seed has signed.
     fn observation(&self, seed: u8) -> Value {
         let fact = ChainFact::Deposit(self.id);
-        let mut signed =
-            ServiceAccountSignature { machine: OBSERVER, at: clock::now(), signature: Bytes::default() };
+        let mut signed = ServiceAccountSignature {
+            machine: OBSERVER,
+            at: clock::now(),
+            signature: Bytes::default(),
+        };
         let text = statement::observation(self.log, &signed, &[(fact, self.content)].into());
         signed.signature = Bytes(seeded(seed).sign(text.as_bytes()).to_bytes().to_vec());
         let observation = Observation { facts: [fact].into(), signed };
@@ -170,7 +173,11 @@ async fn the_longest_observation_reaches_the_rules() {
     let server = home.serve_for_machines("").await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
     let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
-    let signed = ServiceAccountSignature { machine: OBSERVER, at: clock::now(), signature: Bytes(vec![0; 64]) };
+    let signed = ServiceAccountSignature {
+        machine: OBSERVER,
+        at: clock::now(),
+        signature: Bytes(vec![0; 64]),
+    };
     let body = json!({ "observation": { "facts": facts, "signed": signed } });
     let answer = server.machine(OBSERVER, SEED).post("/api/v1/observations", "k", &body).await;
     assert_refused(answer, "the log doesn't say");

@@ -284,7 +284,8 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
     expected.push((proxied.request(&payout).await, "approve"));
     // The log refuses the same order again, so the server claims that it is of another day.
     assert!(proxied.post("/transactions", &payout).await["proposal"].is_null());
-    let yesterday = Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
+    let yesterday =
+        Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
     expected.push((proxied.request(&with(&payout, "/ordered", json!(yesterday))).await, "decline"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;

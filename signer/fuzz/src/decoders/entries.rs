@@ -4,8 +4,8 @@
 use std::sync::LazyLock;
 
 use strongroom_domain::{RecordedEntry, SignerId, State, decide};
-use strongroom_eventlog::{HashChain, EntryRef, leaf_hash};
-use strongroom_signer::follower::{Follower, JournalState, TrustAnchor, ReplayedState};
+use strongroom_eventlog::{EntryRef, HashChain, leaf_hash};
+use strongroom_signer::follower::{Follower, JournalState, ReplayedState, TrustAnchor};
 
 /// The log from which the seeds of `entry` were taken.
 const LOG: &str = include_str!("../../../tests/life/log.jsonl");
@@ -24,7 +24,8 @@ static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {
 fn recorded_log() -> Vec<RecordedEntry> {
     let lines: Vec<_> = LOG.lines().map(str::as_bytes).collect();
     let read = |pair: &[&[u8]]| {
-        RecordedEntry::read(&EntryRef::parse(pair[0]).unwrap(), leaf_hash(pair[0]), pair[1]).unwrap()
+        RecordedEntry::read(&EntryRef::parse(pair[0]).unwrap(), leaf_hash(pair[0]), pair[1])
+            .unwrap()
     };
     lines.chunks(2).map(read).collect()
 }

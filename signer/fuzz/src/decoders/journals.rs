@@ -3,7 +3,7 @@
 use std::io::BufReader;
 use strongroom_eventlog::{
     HashChain,
-    export::{RawEntry, ExportReader, ExportWriter},
+    export::{ExportReader, ExportWriter, RawEntry},
 };
 
 #[allow(

@@ -20,8 +20,8 @@ use strongroom_signer::{
     dkls::Dkls23,
     frost::{ED25519, TAPROOT},
     threshold::{
-        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
-        RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol,
+        ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
+        RoundOutcome, RoundOutput, SigningPayload, SigningSession, ThresholdProtocol,
     },
 };
 
@@ -143,7 +143,8 @@ enum Ended {
 
 /// Runs all participants up to the message's round. Without a place, runs them to the end.
 fn run(started: Started, place: Option<Place>) -> Ended {
-    let mut participants: BTreeMap<u16, (Box<dyn Round>, RoundOutput)> = (1..).zip(started).collect();
+    let mut participants: BTreeMap<u16, (Box<dyn Round>, RoundOutput)> =
+        (1..).zip(started).collect();
     let mut history = Vec::new();
     for round in 1.. {
         let mut broadcasts = ByParticipant::new();

@@ -22,7 +22,10 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     let text = SecretText::new(text);
     let Ok(words) = SeedPhrase::parse(&text) else { return false };
     let spelt = words.to_text();
-    assert_eq!(SeedPhrase::parse(&spelt).ok().unwrap().entropy().expose(), words.entropy().expose());
+    assert_eq!(
+        SeedPhrase::parse(&spelt).ok().unwrap().entropy().expose(),
+        words.entropy().expose()
+    );
     if *how < 32 {
         let same = spelt.expose() == right.expose();
         assert_eq!(check(PROTOCOL, &SPLIT.commitment, 1, &text).is_ok(), same);

@@ -12,7 +12,7 @@ use strongroom_domain::{Bytes, key::Protocol};
 use uuid::Uuid;
 
 use super::{
-    KeyKind, HsmError, HsmKey,
+    HsmError, HsmKey, KeyKind,
     confinement::{SIGNING, check_attributes},
     error::AttemptError,
     key::RSA_BITS,

@@ -37,7 +37,7 @@ use crate::HsmConfig;
 use connection::Connection;
 use error::AttemptError;
 pub use error::HsmError;
-pub use key::{KeyKind, HsmKey, WrappingKey};
+pub use key::{HsmKey, KeyKind, WrappingKey};
 use pin::Pin;
 use reconnect::Restarts;
 pub use timed::TimedHsm;
@@ -184,12 +184,7 @@ impl HsmToken {
 
     /// Decrypts what [`HsmToken::seal`] returned for the same key and `aad`. [`HsmError::Unopened`]
     /// means that the data or `aad` is wrong. All other errors are problems of the token.
-    pub fn unseal(
-        &self,
-        key: &WrappingKey,
-        aad: &[u8],
-        sealed: &[u8],
-    ) -> Result<Secret, HsmError> {
+    pub fn unseal(&self, key: &WrappingKey, aad: &[u8], sealed: &[u8]) -> Result<Secret, HsmError> {
         self.run(key.id, &|connection, session| {
             let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
             wrapping::open(session, handle, key.id, aad, sealed)
@@ -260,11 +255,7 @@ impl HsmToken {
     }
 
     /// Whether the connection caused the error. If so, it has been replaced.
-    fn is_worth_repeating(
-        &self,
-        generation: u64,
-        error: &AttemptError,
-    ) -> Result<bool, HsmError> {
+    fn is_worth_repeating(&self, generation: u64, error: &AttemptError) -> Result<bool, HsmError> {
         let is_lost = match error {
             AttemptError::Final(_) => return Ok(false),
             AttemptError::Absent => !self.is_alive(),

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Pin, State, HsmToken, HsmError, connection};
+use super::{HsmError, HsmToken, Pin, State, connection};
 
 /// The pause between initialisations for failed calls. It doubles each time, up to the longest.
 const MIN_PAUSE: Duration = Duration::from_secs(10);

@@ -22,8 +22,8 @@ use cryptoki::{
 use uuid::Uuid;
 
 use super::{
-    KeyKind, State, HsmToken, HsmConfig, HsmError, HsmKey, connection::Connection,
-    key::SECP256K1, keys, possession_digest,
+    HsmConfig, HsmError, HsmKey, HsmToken, KeyKind, State, connection::Connection, key::SECP256K1,
+    keys, possession_digest,
 };
 
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use super::{HsmToken, HsmError};
+use super::{HsmError, HsmToken};
 
 /// Clones share the same token.
 #[derive(Clone)]

@@ -13,8 +13,8 @@ use uuid::Uuid;
 
 use crate::shares::ShareName;
 use crate::threshold::{
-    ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, RoundOutput, RoundInput, Round, RoundError,
-    RoundOutcome, SigningPayload, SigningSession, ThresholdProtocol,
+    ByParticipant, CeremonyInput, CeremonyPlan, KeyShare, Round, RoundError, RoundInput,
+    RoundOutcome, RoundOutput, SigningPayload, SigningSession, ThresholdProtocol,
 };
 
 pub(crate) type Protocol = &'static dyn ThresholdProtocol;

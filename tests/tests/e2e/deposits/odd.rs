@@ -59,7 +59,8 @@ fn proxy(node: Anvil) -> ChainNodes {
     let mut oddities = Oddities { node, late: 3 };
     let url = serve_json(move |call| oddities.answer(call));
     let endpoint = Endpoint::new(&url, Credentials::None).unwrap();
-    let client = EthereumNode::new(endpoint, Chain::for_network(Network::ETHEREUM_DEV).unwrap()).unwrap();
+    let client =
+        EthereumNode::new(endpoint, Chain::for_network(Network::ETHEREUM_DEV).unwrap()).unwrap();
     let mut nodes = ChainNodes::new();
     nodes.add(Network::ETHEREUM_DEV, std::sync::Arc::new(client));
     nodes

@@ -152,7 +152,10 @@ fn signers_refuse_altered_utxo_payments() {
         let late = cluster.reader(0).commit(request.intent.transfer, 1);
         answers("coins-refused-attempt-after-its-replacement", &late);
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
-        assert!(matches!(reply, strongroom_domain::protocol::SignerResponse::Stepped { .. }), "{name}");
+        assert!(
+            matches!(reply, strongroom_domain::protocol::SignerResponse::Stepped { .. }),
+            "{name}"
+        );
         cluster.pays(&wallet);
     }
 }
@@ -218,7 +221,10 @@ fn account_payments_are_read_by(signer: usize) {
         honest.attempt = 2;
         wallet.authorise(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
         let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
-        assert!(matches!(reply, strongroom_domain::protocol::SignerResponse::Signatures { .. }), "{name}");
+        assert!(
+            matches!(reply, strongroom_domain::protocol::SignerResponse::Signatures { .. }),
+            "{name}"
+        );
         cluster.pays(&wallet);
     }
 }

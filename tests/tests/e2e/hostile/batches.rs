@@ -105,11 +105,13 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     let wallet = cluster.create_wallet(NETWORK);
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let transfer = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
-    let abstain =
-        |signer| match cluster.reader(cluster.index(signer)).ask(&SignerRequest::Abstain { transfer }) {
-            SignerResponse::Abstained { signature } => Abstention { signer, signature },
-            other => panic!("{other:?}"),
-        };
+    let abstain = |signer| match cluster
+        .reader(cluster.index(signer))
+        .ask(&SignerRequest::Abstain { transfer })
+    {
+        SignerResponse::Abstained { signature } => Abstention { signer, signature },
+        other => panic!("{other:?}"),
+    };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();
     answers("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
     let reason = "nobody signs".to_owned();

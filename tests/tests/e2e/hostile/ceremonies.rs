@@ -6,7 +6,7 @@
 //! carries. `catalogue/rounds.rs` has the answers that signers must give.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
 use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
@@ -27,7 +27,13 @@ fn round(
     round: u16,
     messages: ProtocolMessages,
 ) -> SignerResponse {
-    step(&mut cluster.reader(signer), SessionPurpose::Ceremony { key }, &Bytes::default(), round, messages)
+    step(
+        &mut cluster.reader(signer),
+        SessionPurpose::Ceremony { key },
+        &Bytes::default(),
+        round,
+        messages,
+    )
 }
 
 #[test]
@@ -121,7 +127,9 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let (mut messages, _) =
             cluster.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
-        let SignerResponse::Stepped { message: other, .. } = cluster.starts(0, spare) else { panic!() };
+        let SignerResponse::Stepped { message: other, .. } = cluster.starts(0, spare) else {
+            panic!()
+        };
         messages.broadcasts[0].message = other;
         cluster.publish(forged, 1, &messages);
         let reply = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));

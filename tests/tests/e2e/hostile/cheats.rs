@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes, Network,
     key::Protocol,
-    protocol::{PrivateMessage, SignerResponse, SessionPurpose},
+    protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
 use strongroom_domain_testkit::names::clock;
 use strongroom_sandbox::custodian::quick_key;
@@ -122,6 +122,7 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
         });
         threads.map(|thread| thread.join().unwrap())
     });
-    let failed_checks = replies.iter().filter(|reply| matches!(reply, SignerResponse::Corrupt { .. }));
+    let failed_checks =
+        replies.iter().filter(|reply| matches!(reply, SignerResponse::Corrupt { .. }));
     assert_eq!(failed_checks.count(), 1, "{replies:?}");
 }

@@ -5,15 +5,16 @@
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::charter::{ServiceAccount, PeopleChange, Role, ServiceAccountSignature};
+use strongroom_domain::charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature};
 use strongroom_domain::clearance::{
-    ScreeningSubject, Answered, ScreeningAuthor, ScreeningCheck, ClearanceEvent, AddressOwnershipProof, ScreeningVerdict,
+    AddressOwnershipProof, Answered, ClearanceEvent, ScreeningAuthor, ScreeningCheck,
+    ScreeningSubject, ScreeningVerdict,
 };
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
 use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
-    self, ClientRules, ComplianceRules, RuleEffect, KeepYears, ListRules, Policy, ScreeningOutcome,
+    self, ClientRules, ComplianceRules, KeepYears, ListRules, Policy, RuleEffect, ScreeningOutcome,
     TravelRules,
 };
 use strongroom_domain::proposal::Subject;
@@ -57,7 +58,10 @@ fn key() -> SigningKey {
 
 /// Demands clearances for payments to the second destination, and a list of sanctions for all.
 fn supervise(policy: &mut Policy) {
-    let demand = RuleEffect::Cleared(policy::Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
+    let demand = RuleEffect::Cleared(policy::Cleared {
+        check: ScreeningCheck::TravelRule,
+        max_age_s: FRESH_S,
+    });
     policy.rules.push(of_second("messages", demand));
     let classes = vec![label("basic"), label("professional")];
     policy.compliance = Some(ComplianceRules {
@@ -113,7 +117,8 @@ fn answer(
     answer: ScreeningVerdict,
     change: impl FnOnce(&mut Answered),
 ) -> Answered {
-    let author = ScreeningAuthor::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
+    let author =
+        ScreeningAuthor::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
     let about = ScreeningSubject::Transfer(transfer);
     let check = ScreeningCheck::TravelRule;
     let mut answered = Answered { about, check, answer, record: None, proof: None, author };
@@ -150,7 +155,10 @@ fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet 
     let author = clients::ClientStatusAuthor::Server;
     let set = ClientStatusSet { client, status, record: None, author: author(unsigned(ledger)) };
     let signature = sign(&key(), &statement::client_status(log_id(&ledger.state), &set));
-    ClientStatusSet { author: author(ServiceAccountSignature { signature, ..unsigned(ledger) }), ..set }
+    ClientStatusSet {
+        author: author(ServiceAccountSignature { signature, ..unsigned(ledger) }),
+        ..set
+    }
 }
 
 /// Requests a payment that compliance must clear.
@@ -313,10 +321,12 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         ("compliance-answers-in-advance", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let tomorrow = f.now.plus_seconds(DAY_S);
-            let answered = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
-                let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(f) };
-                answered.author = ScreeningAuthor::Server { until: tomorrow.plus_seconds(DAY_S), signed };
-            });
+            let answered =
+                answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
+                    let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(f) };
+                    answered.author =
+                        ScreeningAuthor::Server { until: tomorrow.plus_seconds(DAY_S), signed };
+                });
             write(f, before, answered)
         }),
         ("compliance-withholds-deposit", |f, c| {

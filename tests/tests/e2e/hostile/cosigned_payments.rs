@@ -11,7 +11,7 @@ use bitcoin::sighash::{EcdsaSighashType, TapSighashType};
 use strongroom_chains::bitcoin::multisig::build;
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
 use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
 use strongroom_domain_testkit::names::clock;

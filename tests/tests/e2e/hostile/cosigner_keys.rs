@@ -91,7 +91,9 @@ fn descriptors_are_read_by(first: usize) {
     cluster.pays_together(&mut shared);
     // The other signer doesn't notice the false version, but without the first signer's
     // confirmation there is no key.
-    let SignerResponse::Confirmed { confirmed } = cluster.descriptor_round(1, key, 2) else { panic!() };
+    let SignerResponse::Confirmed { confirmed } = cluster.descriptor_round(1, key, 2) else {
+        panic!()
+    };
     stops(
         &mut cluster,
         &mut shared,

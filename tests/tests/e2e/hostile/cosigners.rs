@@ -9,15 +9,15 @@ use bitcoin::{NetworkKind, OutPoint as Spent, Sequence, Transaction, TxIn, TxOut
 use bitcoin::{absolute::LockTime, transaction::Version};
 use std::collections::BTreeMap;
 use strongroom_chains::bitcoin::multisig::{
-    Descriptor, KeyExpression, PartialSignatures, CosignerSet, ScriptType, UnsignedTx, build,
+    CosignerSet, Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx, build,
 };
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::{key_address, spend_proof};
-use strongroom_domain::deposit::{BlockRef, DepositSeen, DepositOrigin};
+use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
-use strongroom_domain::protocol::{SignerResponse, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
 use strongroom_domain::transfer::AttemptAuthorised;
-use strongroom_domain::wallet::{AddressDerived, Utxo, OutPoint, Tier};
+use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier, Utxo};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Spends, WalletId, statement,
@@ -82,7 +82,13 @@ impl Cluster {
     /// descriptor with all keys.
     pub(super) fn descriptor_round(&self, signer: usize, key: KeyId, round: u16) -> SignerResponse {
         let none = ProtocolMessages::default();
-        step(&mut self.reader(signer), SessionPurpose::Ceremony { key }, &Bytes::default(), round, none)
+        step(
+            &mut self.reader(signer),
+            SessionPurpose::Ceremony { key },
+            &Bytes::default(),
+            round,
+            none,
+        )
     }
 
     /// The keys that both signers publish in round 1.
@@ -100,7 +106,8 @@ impl Cluster {
         let messages = self.expressions(key);
         self.publish(key, 1, &messages);
         for signer in self.cosigners {
-            let SignerResponse::Confirmed { confirmed } = self.descriptor_round(signer, key, 2) else {
+            let SignerResponse::Confirmed { confirmed } = self.descriptor_round(signer, key, 2)
+            else {
                 panic!("no word for the descriptor");
             };
             self.ledger.run(Command::ConfirmKey { key, confirmed });
@@ -217,7 +224,9 @@ fn sign(account: &Xpriv, path: [u32; 2], shape: ScriptType, digest: [u8; 32]) ->
     let message = Message::from_digest(digest);
     match shape {
         ScriptType::P2wsh => secp.sign_ecdsa(&message, &key.private_key).serialize_compact(),
-        ScriptType::P2tr => *secp.sign_schnorr_no_aux_rand(&message, &key.to_keypair(&secp)).as_ref(),
+        ScriptType::P2tr => {
+            *secp.sign_schnorr_no_aux_rand(&message, &key.to_keypair(&secp)).as_ref()
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 use strongroom_domain::key::{
     BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled, RoundPublished,
 };
-use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SessionPurpose};
+use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, MAKER, clock};
 use strongroom_sandbox::deployment::Programs;
@@ -172,7 +172,8 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
                 .collect();
             let session = Bytes::default();
             let broadcasts = Vec::new();
-            let order = SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
+            let order =
+                SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
             match cluster.reader(signer).ask(&order) {
                 SignerResponse::Stepped { message, private_messages } => {
                     next.extend(private_messages);
@@ -302,8 +303,13 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     let epoch = ask_restore(&mut cluster, key);
     let session = Bytes::default();
     let work = SessionPurpose::Change { key, epoch };
-    let order =
-        SignerRequest::Step { work, session, round: 1, broadcasts: vec![], private_messages: vec![] };
+    let order = SignerRequest::Step {
+        work,
+        session,
+        round: 1,
+        broadcasts: vec![],
+        private_messages: vec![],
+    };
     let early = cluster.reader(0).ask(&order);
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
     cluster.settle(&HOLDERS);

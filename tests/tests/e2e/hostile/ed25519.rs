@@ -3,7 +3,7 @@
 //! only the server that carries it vouches for it.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
@@ -95,7 +95,12 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     // After its proof, the key signs no other.
     let session = session(6);
     let none = Vec::new();
-    let order =
-        SignerRequest::Step { work, session, round: 1, broadcasts: none, private_messages: Vec::new() };
+    let order = SignerRequest::Step {
+        work,
+        session,
+        round: 1,
+        broadcasts: none,
+        private_messages: Vec::new(),
+    };
     assert!(matches!(cluster.reader(0).ask(&order), SignerResponse::Refused(_)));
 }

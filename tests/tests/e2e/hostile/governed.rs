@@ -7,7 +7,7 @@
 use strongroom_domain::charter::{CharterEvent, PeopleChange, PolicyTightened, Role};
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
 use strongroom_domain::policy::{
-    Approvals, Delay, RuleEffect, Destination, LimitPer, Policy, PolicyRule, Scope, Threshold,
+    Approvals, Delay, Destination, LimitPer, Policy, PolicyRule, RuleEffect, Scope, Threshold,
     Velocity, VelocityLimit,
 };
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};

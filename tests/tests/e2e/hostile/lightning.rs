@@ -11,17 +11,17 @@ use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::{GateAction, GateInstruction};
 use strongroom_chains::{Payable, key_address, payable};
 use strongroom_commands::{Bus, CommandError, Request};
-use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, DepositOrigin, SeenAgain};
+use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
-    RuleEffect, Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, Scope, Upkeep, Velocity,
-    VelocityLimit, WalletCeiling,
+    Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, RuleEffect, Scope, Upkeep,
+    Velocity, VelocityLimit, WalletCeiling,
 };
-use strongroom_domain::transfer::{Lapsed, InternalTransfer, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, Lapsed, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
-    AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
-    ProposalId, ErrorCode, Spends, Stream, Timestamp, TransferId, WalletId,
+    AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, ErrorCode, Intent,
+    Network, ProposalId, Spends, Stream, Timestamp, TransferId, WalletId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -210,7 +210,8 @@ fn lapse(transfer: TransferId) -> Command {
 fn channel(node: &TestWallet, to: Address, amount: u128) -> MoveRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
-    let internal = InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
+    let internal =
+        InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -234,7 +235,13 @@ impl Node {
     }
 
     /// Requests a channel, or its close. Returns an order that does something with it.
-    fn moves(&self, cluster: &mut Cluster, to: Address, amount: Amount, act: GateAction) -> GateInstruction {
+    fn moves(
+        &self,
+        cluster: &mut Cluster,
+        to: Address,
+        amount: Amount,
+        act: GateAction,
+    ) -> GateInstruction {
         let request = channel(&self.wallet, to, amount.units());
         let transfer = request.intent.transfer;
         cluster.ledger.run(Command::RequestMove(request));
@@ -250,7 +257,13 @@ impl Node {
 
     /// The signers must refuse this order, and go on.
     #[track_caller]
-    fn refuses(&self, cluster: &mut Cluster, name: &str, transfer: TransferId, order: &GateInstruction) {
+    fn refuses(
+        &self,
+        cluster: &mut Cluster,
+        name: &str,
+        transfer: TransferId,
+        order: &GateInstruction,
+    ) {
         self.authorise(cluster, transfer, order);
         answers(name, &cluster.reader(0).commit(transfer, 1));
         cluster.goes_on();
@@ -359,7 +372,8 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     });
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));
     let amount = Amount::new(AMOUNT.into());
-    let close = |channel: &str| GateAction::Close { channel: channel.parse().unwrap(), max_fee: FEE };
+    let close =
+        |channel: &str| GateAction::Close { channel: channel.parse().unwrap(), max_fee: FEE };
     let open = GateAction::Open { peer: id(STRANGER), amount, max_fee: FEE };
     for (name, to, amount, act) in [
         ("lightning-channel-with-another-peer", id(PEER), amount, open),

@@ -13,7 +13,7 @@ use rustls::{
 use strongroom_domain::{
     Head, KeyId, TransferId,
     charter::TlsPublicKey,
-    protocol::{LogEntry, SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{LogEntry, SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_sandbox::deployment::SignerProcess;

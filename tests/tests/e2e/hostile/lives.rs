@@ -15,7 +15,7 @@ use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
-    Command, FreezeId, Network, ProposalId, ErrorCode, Spends, Timestamp, TransferId,
+    Command, ErrorCode, FreezeId, Network, ProposalId, Spends, Timestamp, TransferId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -352,7 +352,10 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let leaf = strongroom_eventlog::leaf_hash(&cluster.ledger.entries[place - 1].entry);
         assert_eq!(head.leaf, leaf, "killed at step {step}");
         let reply = cluster.reader(0).commit(transfer, 1);
-        assert!(matches!(reply, SignerResponse::Stepped { .. }), "killed at step {step}: {reply:?}");
+        assert!(
+            matches!(reply, SignerResponse::Stepped { .. }),
+            "killed at step {step}: {reply:?}"
+        );
         // Whether or not the signer cosigned before it was killed, it cosigns the same checkpoint
         // again.
         let size = cluster.ledger.size();
@@ -362,7 +365,10 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
             }
             other => other,
         };
-        assert!(matches!(reply, SignerResponse::Cosigned { .. }), "killed at step {step}: {reply:?}");
+        assert!(
+            matches!(reply, SignerResponse::Cosigned { .. }),
+            "killed at step {step}: {reply:?}"
+        );
         cosigned = size;
     }
     cluster.pays(&wallet);

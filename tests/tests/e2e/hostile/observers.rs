@@ -9,7 +9,7 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, PersonId, ProposalId,
     Spends, Stream, TransferId,
-    charter::{Governance, ServiceAccount, PeopleChange, Person, Role, ServiceAccountSignature},
+    charter::{Governance, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature},
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
@@ -119,7 +119,8 @@ fn demand_observers(ledger: &mut TestLedger) {
 /// Returns what an observer signs if it reads this log, and its nodes show the fact.
 fn observation(ledger: &TestLedger, fact: ChainFact, observer: PersonId) -> Observation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
-    let mut signed = ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
+    let mut signed =
+        ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
     let text = statement::observation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
     Observation { facts: [fact].into(), signed }

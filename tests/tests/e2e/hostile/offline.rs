@@ -57,7 +57,10 @@ pub(super) struct Unlocked {
 impl OfflineMachine {
     pub(super) fn init() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let enrolment = Enrolment { link: SignerConnectivity::Offline, ..signers::init(folder.path(), "zurich") };
+        let enrolment = Enrolment {
+            link: SignerConnectivity::Offline,
+            ..signers::init(folder.path(), "zurich")
+        };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
         let stores = KeyStores::open(folder.path(), settings.as_ref(), None).unwrap();
         Self { folder, stores, enrolment }

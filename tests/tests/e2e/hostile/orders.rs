@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use strongroom_domain::protocol::{SignerRequest, SignerResponse, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
@@ -43,13 +43,14 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
     let transfer = ethereum.honest(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, HSM);
     let before = consumed(&cluster, HSM);
-    let signed: BTreeSet<_> = at_once(&cluster, HSM, &SignerRequest::SignAlone { transfer, attempt: 1 })
-        .into_iter()
-        .map(|reply| match reply {
-            SignerResponse::Signatures { signatures } => signatures,
-            other => panic!("{other:?}"),
-        })
-        .collect();
+    let signed: BTreeSet<_> =
+        at_once(&cluster, HSM, &SignerRequest::SignAlone { transfer, attempt: 1 })
+            .into_iter()
+            .map(|reply| match reply {
+                SignerResponse::Signatures { signatures } => signatures,
+                other => panic!("{other:?}"),
+            })
+            .collect();
     assert!(!signed.is_empty());
     nothing_more("sign-eight-orders-to-token", consumed(&cluster, HSM) == before + 1);
     cluster.pays(&ethereum);

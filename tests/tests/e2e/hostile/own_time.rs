@@ -3,7 +3,7 @@
 //! entries then.
 
 use strongroom_domain::policy::{
-    Allowlist, Day, Delay, RuleEffect, Hours, PolicyRule, Scope, Velocity,
+    Allowlist, Day, Delay, Hours, PolicyRule, RuleEffect, Scope, Velocity,
 };
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{
@@ -156,7 +156,8 @@ fn payments_that_are_read_together_share_a_limit() {
     cluster.pays(&wallet);
 
     // One witness with a false clock isn't enough.
-    let SignerRequest::Checkpoint { checkpoint: old } = cluster.ledger.witnessed_then(places.1, 0..1, soon)
+    let SignerRequest::Checkpoint { checkpoint: old } =
+        cluster.ledger.witnessed_then(places.1, 0..1, soon)
     else {
         panic!()
     };

@@ -8,7 +8,7 @@ use strongroom_domain::account::AccountEvent;
 use strongroom_domain::deposit::{BlockRef, DepositEvent};
 use strongroom_domain::key::{Confirmed, KeyEvent};
 use strongroom_domain::labels::{LabelChanged, LabelEvent, LabelTarget};
-use strongroom_domain::policy::{Approvals, RuleEffect, Quorum, Quorums};
+use strongroom_domain::policy::{Approvals, Quorum, Quorums, RuleEffect};
 use strongroom_domain::proposal::{
     Opened, ProposalEvent, ProposedTransfer, ProveReserves, Subject,
 };

@@ -7,13 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_chains::bitcoin::multisig::{PartialSignatures, CosignerSet, UnsignedTx};
+use strongroom_chains::bitcoin::multisig::{CosignerSet, PartialSignatures, UnsignedTx};
 use strongroom_chains::spend_proof::{payload, verify_proof};
-use strongroom_chains::{WalletContext, Sender, messages};
+use strongroom_chains::{Sender, WalletContext, messages};
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::key::{KeyScheme, Halted, PossessionStatus, Protocol, Proven};
+use strongroom_domain::key::{Halted, KeyScheme, PossessionStatus, Protocol, Proven};
 use strongroom_domain::proposal::ProveReserves;
-use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, KeyId, Network, SignerId, TransferId, statement,

@@ -6,7 +6,9 @@ use strongroom_chains::threshold::{
 };
 use strongroom_chains::{TransferContext, check};
 use strongroom_domain::key::{Protocol, RoundPublished};
-use strongroom_domain::protocol::{SignerRequest, PrivateMessage, SignerResponse, SignerBroadcast, SessionPurpose};
+use strongroom_domain::protocol::{
+    PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse,
+};
 use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::TestWallet;
@@ -48,7 +50,13 @@ pub(super) fn step(
     messages: ProtocolMessages,
 ) -> SignerResponse {
     let ProtocolMessages { broadcasts, private_messages } = messages;
-    link.ask(&SignerRequest::Step { work, session: session.clone(), round, broadcasts, private_messages })
+    link.ask(&SignerRequest::Step {
+        work,
+        session: session.clone(),
+        round,
+        broadcasts,
+        private_messages,
+    })
 }
 
 /// A ceremony up to the round that needs encrypted messages.
@@ -214,7 +222,9 @@ impl Cluster {
 
     /// The hashes that the current attempt's signers sign.
     pub(super) fn payloads(&self, transfer: TransferId) -> Vec<SigningPayload> {
-        check(&TransferContext::from_state(&self.ledger.state, transfer).unwrap(), clock()).unwrap().sign
+        check(&TransferContext::from_state(&self.ledger.state, transfer).unwrap(), clock())
+            .unwrap()
+            .sign
     }
 
     /// The signatures for a transfer's current attempt.
@@ -370,9 +380,10 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let ahead = step(&mut cluster.reader(0), work, &second, 3, honest.clone());
         answers(&id("round-too-far"), &ahead);
         cluster.goes_on();
-        for other in
-            [SessionPurpose::Attempt { transfer, attempt: 2 }, SessionPurpose::Change { key: wallet.key, epoch: 2 }]
-        {
+        for other in [
+            SessionPurpose::Attempt { transfer, attempt: 2 },
+            SessionPurpose::Change { key: wallet.key, epoch: 2 },
+        ] {
             let reply = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
             assert!(matches!(reply, SignerResponse::Refused(_)), "{reply:?}");
         }

@@ -2,7 +2,7 @@
 //! and in the second it signs with it. Two partial signatures with one nonce could reveal the signer's
 //! share, so a nonce makes at most one, whatever a compromised server sends.
 
-use strongroom_domain::protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose};
+use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, Failed, TransferEvent};
 use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
 use strongroom_domain_testkit::names::clock;
@@ -99,7 +99,13 @@ fn sign(
     broadcasts: Vec<SignerBroadcast>,
 ) -> SignerResponse {
     let messages = ProtocolMessages { broadcasts, private_messages: Vec::new() };
-    step(&mut cluster.reader(0), SessionPurpose::Attempt { transfer, attempt }, session, 2, messages)
+    step(
+        &mut cluster.reader(0),
+        SessionPurpose::Attempt { transfer, attempt },
+        session,
+        2,
+        messages,
+    )
 }
 
 fn begin(cluster: &Cluster, transfer: TransferId) -> FirstRound {
@@ -195,7 +201,9 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
 
 fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Abstention {
     match cluster.reader(signer).ask(&SignerRequest::Abstain { transfer }) {
-        SignerResponse::Abstained { signature } => Abstention { signer: cluster.id(signer), signature },
+        SignerResponse::Abstained { signature } => {
+            Abstention { signer: cluster.id(signer), signature }
+        }
         other => panic!("signer {signer} did not abstain: {other:?}"),
     }
 }

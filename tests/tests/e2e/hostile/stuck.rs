@@ -10,7 +10,7 @@ use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
     Abandoned, AttemptAuthorised, ReturnAuthorised, ReturnPurpose, TransferEvent,
 };
-use strongroom_domain::wallet::{Utxo, OutPoint};
+use strongroom_domain::wallet::{OutPoint, Utxo};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Command, Network, Spends, Stream,
 };
@@ -295,7 +295,9 @@ fn account_replacements_are_read_by(signer: usize) {
             let reply = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
                 Some(_) => answers(name, &reply),
-                None => assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}"),
+                None => {
+                    assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}")
+                }
             }
         }
         cluster.pays(&c);

@@ -7,7 +7,7 @@ use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
 use strongroom_domain::wallet::{
-    AddressDerived, Utxo, Rotation, RotationApproved, UtxoAdded, WalletEvent,
+    AddressDerived, Rotation, RotationApproved, Utxo, UtxoAdded, WalletEvent,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, Event, Intent, Network, ProposalId, Spends,
@@ -86,7 +86,8 @@ pub(super) fn sweep(
     let intent = Intent { amount: coin.amount, fee_cap, ..sweep_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
-    let internal = InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
+    let internal =
+        InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 

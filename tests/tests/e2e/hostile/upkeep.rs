@@ -85,7 +85,8 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequest
         fee_cap: Amount::new(CAP),
         ..wallet.intent()
     };
-    let internal = InternalTransfer { from, to: wallet.id, rotation: None, utxos: Vec::new(), allows: None };
+    let internal =
+        InternalTransfer { from, to: wallet.id, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

@@ -112,7 +112,10 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let own = cosigned(link.ask(&cluster.ledger.cosign(0)));
     let checkpoint = format!("{}{own}", cluster.ledger.witnessed(0..7));
     let size = cluster.ledger.size();
-    assert_eq!(link.ask(&SignerRequest::Checkpoint { checkpoint }), SignerResponse::Covered { size });
+    assert_eq!(
+        link.ask(&SignerRequest::Checkpoint { checkpoint }),
+        SignerResponse::Covered { size }
+    );
     assert!(matches!(link.ask(&orders[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
     let reply = cluster.link(0).ask(&orders[0]);

@@ -16,7 +16,7 @@ use strongroom_chains::bitcoin::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 use strongroom_sandbox::{
     deployment::Programs,

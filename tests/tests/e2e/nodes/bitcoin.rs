@@ -9,8 +9,8 @@ use strongroom_chains::SignedTx;
 use strongroom_chains::bitcoin::BitcoinTxParams;
 use strongroom_domain::{Address, Amount, Tokens};
 use strongroom_rpc::{
-    ChainNode as _, OnChainBalance, NftCandidates, NodeError, RejectionReason, ScanScope, BroadcastOutcome,
-    TransactionStatus,
+    BroadcastOutcome, ChainNode as _, NftCandidates, NodeError, OnChainBalance, RejectionReason,
+    ScanScope, TransactionStatus,
 };
 use strongroom_sandbox::regtest::{
     BITCOIN, BitcoinRegtest, CASH, CashNode, Core, LITECOIN, start_bitcoin,
@@ -85,7 +85,10 @@ async fn a_bitcoin_transaction_can_be_submitted_again() {
 
         assert_eq!(status().await, TransactionStatus::Unknown);
         assert_eq!(submit().await, BroadcastOutcome::Accepted);
-        assert!(matches!(submit().await, BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown));
+        assert!(matches!(
+            submit().await,
+            BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown
+        ));
         assert_eq!(status().await, TransactionStatus::InMempool);
         node.mine(1);
         assert_eq!(submit().await, BroadcastOutcome::AlreadyKnown);

@@ -5,7 +5,7 @@ use bitcoin::key::Keypair;
 use bitcoin::{PublicKey, ScriptBuf};
 use strongroom_domain::wallet::{OutPoint, SingleUse};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
-use strongroom_rpc::{ChainNode, NftCandidates, RejectionReason, ScanScope, BroadcastOutcome};
+use strongroom_rpc::{BroadcastOutcome, ChainNode, NftCandidates, RejectionReason, ScanScope};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE, CashNode};
 
 use super::taproot::Spender;

@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
 use strongroom_rpc::{
-    ChainNode, EthereumNode, NodeError, RejectionReason, BroadcastOutcome, TransactionStatus,
+    BroadcastOutcome, ChainNode, EthereumNode, NodeError, RejectionReason, TransactionStatus,
 };
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
@@ -188,7 +188,8 @@ async fn the_fee_suggestion_is_enough_for_the_next_block() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
     let node = Anvil::start();
-    let client = EthereumNode::new(node.endpoint(), Chain::for_network(Network::ETHEREUM).unwrap()).unwrap();
+    let client =
+        EthereumNode::new(node.endpoint(), Chain::for_network(Network::ETHEREUM).unwrap()).unwrap();
     let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32).into() };
     for refusal in [client.tip().await.unwrap_err(), client.submit(&signed).await.unwrap_err()] {
         let NodeError::WrongChain { expected, actual, .. } = refusal else { panic!("{refusal:?}") };

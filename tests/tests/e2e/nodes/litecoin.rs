@@ -3,7 +3,7 @@
 
 use serde_json::json;
 use strongroom_domain::{Address, Tokens};
-use strongroom_rpc::{ChainNode, BroadcastOutcome, TransactionStatus};
+use strongroom_rpc::{BroadcastOutcome, ChainNode, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Core};
 
 use super::taproot::Spender;

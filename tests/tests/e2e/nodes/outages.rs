@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain};
-use strongroom_rpc::{BitcoinNode, Credentials, Endpoint, EthereumNode, NodeError, BroadcastOutcome};
+use strongroom_rpc::{
+    BitcoinNode, BroadcastOutcome, Credentials, Endpoint, EthereumNode, NodeError,
+};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 use super::taproot::Spender;
@@ -62,7 +64,10 @@ async fn a_submission_can_be_repeated_after_a_node_hung() {
         // From here on without a short time limit, because a busy machine may need time to wake the
         // node.
         let again = node.client().submit(&spend.signed(), since).await.unwrap();
-        assert!(matches!(again, BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown), "{again:?}");
+        assert!(
+            matches!(again, BroadcastOutcome::Accepted | BroadcastOutcome::AlreadyKnown),
+            "{again:?}"
+        );
     }
 }
 

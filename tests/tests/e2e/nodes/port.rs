@@ -2,7 +2,7 @@
 //! nodes of every network. Other families have tests of whole deployments.
 
 use strongroom_chains::SignedTx;
-use strongroom_rpc::{ChainNode, BroadcastOutcome, TransactionStatus};
+use strongroom_rpc::{BroadcastOutcome, ChainNode, TransactionStatus};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use bitcoin::transaction::Version;
 use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness};
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
-use strongroom_rpc::{RejectionReason, BroadcastOutcome, TransactionStatus};
+use strongroom_rpc::{BroadcastOutcome, RejectionReason, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
 
 use super::cash;

@@ -11,7 +11,7 @@ use strongroom_commands::CommandError;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::observation::ChainFact;
-use strongroom_domain::{Asset, DepositId, FundsModel, Network, ErrorCode, SignatureKind};
+use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};

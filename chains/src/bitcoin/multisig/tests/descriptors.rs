@@ -36,7 +36,8 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
             let theirs = definite.max_weight_to_satisfy().unwrap().to_wu();
             // miniscript doesn't count the byte with the number of witness items, and reserves a
             // sighash byte for each BIP 340 signature, which the default sighash lacks.
-            let room = if shape == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
+            let room =
+                if shape == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
             assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{shape:?}");
         }
     }

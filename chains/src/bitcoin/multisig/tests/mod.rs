@@ -10,7 +10,7 @@ mod vectors;
 
 use super::{Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx, build};
 use crate::bitcoin::{
-    Chain, Destination, CoinSelection,
+    Chain, CoinSelection, Destination,
     tests::{intent, sats},
 };
 use bitcoin::{
@@ -26,7 +26,7 @@ use bitcoin::{
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
     Address, AddressPath, Branch, Bytes, Digest, Network,
-    wallet::{Utxo, OutPoint},
+    wallet::{OutPoint, Utxo},
 };
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
@@ -147,8 +147,11 @@ impl TestWallet {
     /// Pays everything except the fee and change of 41 000.
     fn example(&self) -> UnsignedTx {
         let paid = self.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 41_000;
-        let plan =
-            CoinSelection { inputs: self.coins.clone(), change: Some(sats(40_000)), fee: sats(1_000) };
+        let plan = CoinSelection {
+            inputs: self.coins.clone(),
+            change: Some(sats(40_000)),
+            fee: sats(1_000),
+        };
         let to = Destination::P2wpkh([9; 20]).address(self.chain).unwrap();
         let intent = intent(self.chain.network, to, paid, u128::MAX);
         build(self.chain, &self.descriptor, &intent, &plan, CHANGE, |coin| {

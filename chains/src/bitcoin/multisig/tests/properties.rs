@@ -1,7 +1,9 @@
 //! Property tests of reading PSBTs, descriptors and signatures.
 
 use super::{SHAPES, ScriptType, TestWallet};
-use crate::bitcoin::multisig::{Descriptor, KeyExpression, PartialSignatures, PartlySigned, UnsignedTx};
+use crate::bitcoin::multisig::{
+    Descriptor, KeyExpression, PartialSignatures, PartlySigned, UnsignedTx,
+};
 use proptest::prelude::*;
 use std::sync::LazyLock;
 use strongroom_domain::{Bytes, Network};

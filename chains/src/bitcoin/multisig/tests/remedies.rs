@@ -5,7 +5,7 @@ use super::{CHANGE, SHAPES, ScriptType, TestWallet, spending::consensus};
 use crate::{
     ChainFamily as _, Payment,
     bitcoin::{
-        FeeBump, FeeBumpError, Destination, CoinSelection, SatPerKvb,
+        CoinSelection, Destination, FeeBump, FeeBumpError, SatPerKvb,
         multisig::{UnsignedTx, build, cancel, replace},
         tests::{intent, sats},
     },

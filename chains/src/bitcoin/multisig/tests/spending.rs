@@ -5,7 +5,7 @@ use super::{CHANGE, SHAPES, ScriptType, TestWallet};
 use crate::{
     MessageScheme as _,
     bitcoin::{
-        Bitcoin, Destination, CoinSelection,
+        Bitcoin, CoinSelection, Destination,
         multisig::{Output, OutputKind, PartialSignatures, UnsignedTx, build},
         tests::{intent, sats},
     },

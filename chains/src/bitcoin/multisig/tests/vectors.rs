@@ -103,7 +103,10 @@ fn bip_387_makes_tapscripts_without_a_key_path() {
     // The vector with two keys, one of them fixed. Its private keys belong to FIRST and SECOND.
     let keys = vec![FIRST.parse::<Xpub>().unwrap().public_key, below(SECOND, "0")];
     let script = "51202eea93581594a43c0c8423b70dc112e5651df63984d108d4fc8ccd3b63b4eafa";
-    assert_eq!(scripts(ScriptType::P2tr, 2, keys).unwrap().output, ScriptBuf::from_hex(script).unwrap());
+    assert_eq!(
+        scripts(ScriptType::P2tr, 2, keys).unwrap().output,
+        ScriptBuf::from_hex(script).unwrap()
+    );
 }
 
 #[test]

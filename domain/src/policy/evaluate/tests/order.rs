@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 /// Without these kinds nothing passes, so a new one can complete a policy. All others only refuse,
 /// or ask for more.
-const COMPLETING: [EffectKind; 4] = [EffectKind::Permit, EffectKind::Tiers, EffectKind::Approvals, EffectKind::FeeCap];
+const COMPLETING: [EffectKind; 4] =
+    [EffectKind::Permit, EffectKind::Tiers, EffectKind::Approvals, EffectKind::FeeCap];
 
 fn by_rule(decision: &PolicyDecision) -> BTreeMap<Label, RuleVerdict> {
     decision.verdicts.iter().map(|verdict| (verdict.rule.clone(), verdict.clone())).collect()

@@ -11,7 +11,7 @@ use std::{
 use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
-use strongroom_api::access::{ApiTokenScope, Grant, ApiTokens, role_of};
+use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, role_of};
 use strongroom_cli::{CliArguments, CliOutput};
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
@@ -166,7 +166,8 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
     runtime.block_on(async {
         let log = LogLocation::Sqlite(folder.join("data/log.db"));
         let file = folder.join("data/state.db");
-        let state = ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
+        let state =
+            ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
         let state = state.unwrap();
         for (name, _, roles) in PEOPLE {
             let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();

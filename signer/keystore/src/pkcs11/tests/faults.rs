@@ -173,10 +173,7 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
         for _ in 0..2 {
             let refusal = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "no room");
             assert!(
-                matches!(
-                    refusal,
-                    Err(HsmError::Token { .. } | HsmError::TokenUnavailable { .. })
-                ),
+                matches!(refusal, Err(HsmError::Token { .. } | HsmError::TokenUnavailable { .. })),
                 "{refusal:?}"
             );
             assert_signs(&token, &key);

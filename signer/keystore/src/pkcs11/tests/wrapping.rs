@@ -23,19 +23,13 @@ fn a_secret_opens_with_its_own_context_only() {
         let token = open(home);
         let key = token.wrapping_key("kek").unwrap();
         assert!(token.unseal(&key, b"share 1", &sealed).unwrap() == secret());
-        assert!(matches!(
-            token.unseal(&key, b"share 2", &sealed),
-            Err(HsmError::Unopened { .. })
-        ));
+        assert!(matches!(token.unseal(&key, b"share 2", &sealed), Err(HsmError::Unopened { .. })));
         for byte in 0..sealed.len() {
             let mut changed = sealed.clone();
             changed[byte] ^= 1;
             let refusal = token.unseal(&key, b"share 1", &changed).err();
             assert!(
-                matches!(
-                    refusal,
-                    Some(HsmError::Unopened { .. } | HsmError::SealedByOther { .. })
-                ),
+                matches!(refusal, Some(HsmError::Unopened { .. } | HsmError::SealedByOther { .. })),
                 "byte {byte}: {refusal:?}"
             );
         }

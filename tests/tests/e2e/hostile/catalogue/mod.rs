@@ -78,7 +78,9 @@ pub(super) fn expected(id: &str) -> Expected {
 pub(super) fn answers(id: &str, reply: &SignerResponse) {
     let fits = match (expected(id), reply) {
         (Expected::Refused(rule), SignerResponse::Refused(refusal)) => refusal.rule == rule,
-        (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => reason.contains(rule.id()),
+        (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => {
+            reason.contains(rule.id())
+        }
         (Expected::Corrupt, SignerResponse::Corrupt { .. }) => true,
         _ => false,
     };

@@ -6,7 +6,7 @@ use strongroom_domain::key::{Joining, KeyChange, Protocol, RoundPublished};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, SignerId};
 use strongroom_domain::{
     Refusal,
-    protocol::{SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerResponse},
 };
 use strongroom_domain_testkit::names::{MAKER, clock};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
@@ -61,7 +61,9 @@ impl Cluster {
                 self.ledger.run(Command::PublishRound { key, published });
             }
             for (_, reply) in others {
-                let SignerResponse::EpochConfirmed { confirmed } = reply else { panic!("{reply:?}") };
+                let SignerResponse::EpochConfirmed { confirmed } = reply else {
+                    panic!("{reply:?}")
+                };
                 self.ledger.run(Command::ConfirmEpoch { key, confirmed });
             }
             before = messages;

@@ -172,7 +172,10 @@ impl Reader<'_> {
         let nobodys = TransferId(Uuid::nil());
         orders.push(commit(nobodys, 1));
         orders.push(SignerRequest::Step {
-            work: strongroom_domain::protocol::SessionPurpose::Attempt { transfer: nobodys, attempt: 1 },
+            work: strongroom_domain::protocol::SessionPurpose::Attempt {
+                transfer: nobodys,
+                attempt: 1,
+            },
             session: strongroom_domain::Bytes(vec![1; 16]),
             round: 2,
             broadcasts: Vec::new(),
@@ -183,7 +186,8 @@ impl Reader<'_> {
             entries: self.read()[self.read().len() - 1..].to_vec(),
             signed_head: None,
         });
-        orders.push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
+        orders
+            .push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
         let answer = |order| match link.ask(&order) {
             SignerResponse::Refused(refusal) => format!("refused: {}", refusal.rule),
             SignerResponse::Stepped { .. } => "began".to_owned(),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use strongroom_domain::Bytes;
 use strongroom_domain::{
     Refusal,
-    protocol::{SignerRequest, SignerResponse, SignerBroadcast, SessionPurpose},
+    protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::repetitions::wants_all;
 
@@ -113,7 +113,12 @@ struct SessionRound<'a> {
 impl Cluster {
     /// Sends an order to a signer that has the honest log, and kills the signer at the given
     /// moment.
-    fn ask_struck(&mut self, signer: usize, order: &SignerRequest, strike: Option<Moment>) -> SignerResponse {
+    fn ask_struck(
+        &mut self,
+        signer: usize,
+        order: &SignerRequest,
+        strike: Option<Moment>,
+    ) -> SignerResponse {
         if strike == Some(Moment::Before) {
             self.reader(signer);
             self.restart(signer);
@@ -153,8 +158,13 @@ impl Cluster {
         for (place, signer) in who.iter().copied().enumerate() {
             let ProtocolMessages { broadcasts, private_messages } =
                 self.messages_for(signer, before);
-            let order =
-                SignerRequest::Step { work, session: session.clone(), round, broadcasts, private_messages };
+            let order = SignerRequest::Step {
+                work,
+                session: session.clone(),
+                round,
+                broadcasts,
+                private_messages,
+            };
             let here = strike.filter(|strike| strike.victim == place && strike.round == round);
             match self.ask_struck(signer, &order, here.map(|strike| strike.moment)) {
                 SignerResponse::Stepped { message, private_messages } => {

@@ -7,7 +7,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::{KeyId, Network};
 use strongroom_domain::{
     Refusal,
-    protocol::{SignerRequest, SignerResponse, SessionPurpose},
+    protocol::{SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::names::clock;
 
@@ -44,7 +44,8 @@ impl Cluster {
                     let ProtocolMessages { broadcasts, private_messages } =
                         self.messages_for(signer, &previous);
                     let session = session.clone();
-                    let again = SignerRequest::Step { work, session, round, broadcasts, private_messages };
+                    let again =
+                        SignerRequest::Step { work, session, round, broadcasts, private_messages };
                     let again = self.reader(signer).ask(&again);
                     assert!(matches!(again, SignerResponse::Refused(_)), "{strike:?}: {again:?}");
                 }

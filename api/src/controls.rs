@@ -60,7 +60,7 @@ impl Job for Controls {
     const NAME: &'static str = "controls";
     const STEP_TIMEOUT: Duration = Duration::from_hours(1);
     type Item = &'static str;
-    type Memory = ();
+    type Scratch = ();
 
     /// One item, because all controls are checked together.
     fn items(&self) -> Vec<&'static str> {

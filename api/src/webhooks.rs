@@ -147,7 +147,7 @@ impl Job for OutboxWriter {
     const NAME: &'static str = "outbox";
     type Item = String;
     /// `None` until the first step.
-    type Memory = Option<Progress>;
+    type Scratch = Option<Progress>;
 
     fn items(&self) -> Vec<String> {
         self.webhooks.endpoints().iter().map(|endpoint| endpoint.name().to_owned()).collect()

@@ -116,13 +116,13 @@ pub fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressErr
 
 /// The smallest payment of this asset to this address that nodes relay, in base units. 0 if the
 /// network has no such rule.
-pub fn least_payment(
+pub fn min_payment(
     network: Network,
     asset: Asset,
     address: &Address,
 ) -> Result<Amount, AddressError> {
     let family = family(network).map_err(|_| AddressError::NotAnAddress { network })?;
-    family.least_payment(asset, address)
+    family.min_payment(asset, address)
 }
 
 /// The address that a public key can spend from: P2TR key path (BIP 86) on Bitcoin, P2PKH on Bitcoin

@@ -22,7 +22,7 @@ use strongroom_domain::{
         AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
     },
-    wallet::{SingleUse, Utxo, WalletEvent},
+    wallet::{ConflictKey, Utxo, WalletEvent},
 };
 
 /// A transfer and its wallets, as the log has them. [`check`] looks at the current attempt.
@@ -95,7 +95,7 @@ impl<'a> TransferContext<'a> {
     /// nonce or new account as the earlier ones.
     pub fn next_at(&self) -> Result<Option<Timestamp>, Refusal> {
         let current = self.decode(&self.attempts.current)?;
-        let is_unshared = |used: &SingleUse| matches!(used, SingleUse::Transaction(_));
+        let is_unshared = |used: &ConflictKey| matches!(used, ConflictKey::Transaction(_));
         if current.takes.keys().all(is_unshared) { self.final_expiry() } else { Ok(None) }
     }
 
@@ -112,7 +112,7 @@ impl<'a> TransferContext<'a> {
     }
 
     /// Something that the current attempt and all others use.
-    pub fn shared(&self) -> Result<Option<SingleUse>, Refusal> {
+    pub fn shared(&self) -> Result<Option<ConflictKey>, Refusal> {
         Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
     }
 
@@ -208,7 +208,7 @@ fn check_payouts(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Re
 /// hidden attempt could pay one of them, and the others' fee caps would cover the loss.
 fn check_leaves_change(
     attempts: &Attempts,
-    takes: &BTreeMap<SingleUse, Amount>,
+    takes: &BTreeMap<ConflictKey, Amount>,
     cost: Amount,
 ) -> Result<(), Refusal> {
     let cancels = attempts.returns == Some(ReturnPurpose::Cancellation);
@@ -478,12 +478,12 @@ fn check_attempt(
 
 /// Sets the amounts to zero on networks with accounts. There, a cancellation takes only its fee from
 /// the wallet, and the funds reserved for the payment needn't cover that.
-fn without_cost(takes: BTreeMap<SingleUse, Amount>) -> BTreeMap<SingleUse, Amount> {
+fn without_cost(takes: BTreeMap<ConflictKey, Amount>) -> BTreeMap<ConflictKey, Amount> {
     let without_amount = |(used, amount)| match used {
-        SingleUse::Nonce(_) | SingleUse::Receipt(_) | SingleUse::Transaction(_) => {
+        ConflictKey::Nonce(_) | ConflictKey::Receipt(_) | ConflictKey::Transaction(_) => {
             (used, Amount::ZERO)
         }
-        SingleUse::Output(_) => (used, amount),
+        ConflictKey::Output(_) => (used, amount),
     };
     takes.into_iter().map(without_amount).collect()
 }

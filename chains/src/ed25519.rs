@@ -51,9 +51,9 @@ pub fn key_at(
     path: AddressPath,
 ) -> Result<[u8; 32], KeyAddressError> {
     let has_key = match protocol.scheme() {
-        KeyScheme::Shares => true,
-        KeyScheme::Whole => path == AddressPath::OWN,
-        KeyScheme::Cosigners => false,
+        KeyScheme::Threshold => true,
+        KeyScheme::SingleKey => path == AddressPath::OWN,
+        KeyScheme::Multisig => false,
     };
     if !has_key {
         return Err(NoKey::Protocol { protocol, path }.into());

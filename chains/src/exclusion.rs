@@ -3,7 +3,7 @@
 
 use crate::DecodedTx;
 use std::collections::BTreeSet;
-use strongroom_domain::{ErrorCode, Refusal, Timestamp, wallet::SingleUse};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp, wallet::ConflictKey};
 
 /// The time after its expiry in which a transaction can still get into a block, in seconds. Nodes compare the
 /// expiry with the time of the chain's head, and the newest blocks can be replaced.
@@ -16,7 +16,7 @@ const MAX_VALIDITY_S: u64 = 24 * 3_600;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConflictSet {
     /// Two transactions that share one of these exclude each other.
-    pub uses: BTreeSet<SingleUse>,
+    pub uses: BTreeSet<ConflictKey>,
     /// `None` if the transaction never expires.
     pub expires: Option<Timestamp>,
 }
@@ -82,7 +82,7 @@ mod tests {
 
     fn exclusion(nonce: u64, valid_s: Option<u64>) -> ConflictSet {
         let expires = valid_s.map(|seconds| SIGNED.plus_seconds(seconds));
-        ConflictSet { uses: [SingleUse::Nonce(nonce)].into(), expires }
+        ConflictSet { uses: [ConflictKey::Nonce(nonce)].into(), expires }
     }
 
     /// Attempts conflict if they share something, and an expiry counts after ten minutes.

@@ -17,7 +17,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme, Protocol},
     transfer::TransferRequest,
-    wallet::{ActiveWallet, SingleUse, Utxo},
+    wallet::{ActiveWallet, ConflictKey, Utxo},
 };
 
 /// A chain family: networks with the same formats.
@@ -72,7 +72,7 @@ pub trait ChainFamily: MessageScheme {
     fn coin_type(&self, network: Network) -> u32;
 
     /// The smallest payment of this asset to this address that nodes relay.
-    fn least_payment(&self, _asset: Asset, _to: &Address) -> Result<Amount, AddressError> {
+    fn min_payment(&self, _asset: Asset, _to: &Address) -> Result<Amount, AddressError> {
         Ok(Amount::ZERO)
     }
 
@@ -197,8 +197,8 @@ impl Sender<'_> {
     /// Refuses keys with cosigners, because an account has one key.
     pub(crate) fn check_account(&self) -> Result<(), TransactionError> {
         match self.key.plan.protocol.scheme() {
-            KeyScheme::Shares | KeyScheme::Whole => Ok(()),
-            KeyScheme::Cosigners => Err(bad("an account has one key, and no cosigners")),
+            KeyScheme::Threshold | KeyScheme::SingleKey => Ok(()),
+            KeyScheme::Multisig => Err(bad("an account has one key, and no cosigners")),
         }
     }
 
@@ -282,9 +282,9 @@ pub struct DecodedTx {
     pub lost_if_failed: Amount,
     /// The UTXOs, nonce or new account that it uses, and how much of the native asset leaves the
     /// wallet with each.
-    pub takes: BTreeMap<SingleUse, Amount>,
+    pub takes: BTreeMap<ConflictKey, Amount>,
     /// The change outputs that a CPFP child can spend.
-    pub change: BTreeMap<SingleUse, Amount>,
+    pub change: BTreeMap<ConflictKey, Amount>,
     /// The time after which no block can contain it. `None` if it never expires.
     pub expires: Option<Timestamp>,
     /// The messages to sign.

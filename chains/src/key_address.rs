@@ -38,10 +38,10 @@ pub fn key_address(
 ) -> Result<Address, KeyAddressError> {
     let protocol = active.plan.protocol;
     match protocol.scheme() {
-        KeyScheme::Shares | KeyScheme::Whole => {
+        KeyScheme::Threshold | KeyScheme::SingleKey => {
             address_at(network, (protocol, active.public_key.as_slice()), path)
         }
-        KeyScheme::Cosigners => {
+        KeyScheme::Multisig => {
             let no_multisig = KeyAddressError::NoMultisig { network, path };
             let Ok(chain) = Chain::for_network(network) else { return Err(no_multisig) };
             let places = CosignerSet::from_key(active)?;

@@ -66,8 +66,8 @@ mod token;
 pub mod tron;
 
 pub use address::{
-    AddressError, KeyError, Payable, address_of, least_payment, parse_address,
-    parse_listed_address, parse_token, payable,
+    AddressError, KeyError, Payable, address_of, min_payment, parse_address, parse_listed_address,
+    parse_token, payable,
 };
 pub use check::{CheckedTx, TransferContext, check, check_content};
 pub use entry::{InvalidEntry, LogVerifier, accept, admit};

@@ -46,7 +46,12 @@ pub trait Planner: ChainFamily {
 
     /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
     /// networks without a market, and where transactions expire so soon that the next one offers more.
-    fn is_outbid(&self, _network: Network, _unsigned: &Bytes, _quote: &TxParams) -> Option<bool> {
+    fn is_underpriced(
+        &self,
+        _network: Network,
+        _unsigned: &Bytes,
+        _quote: &TxParams,
+    ) -> Option<bool> {
         Some(false)
     }
 

@@ -37,7 +37,7 @@ impl Job for Allowances {
     const NAME: &'static str = "allowances";
     type Item = TransferId;
     /// The time before which no further revocation is requested.
-    type Memory = Timestamp;
+    type Scratch = Timestamp;
 
     fn items(&self) -> Vec<TransferId> {
         self.bus.read(|state| {

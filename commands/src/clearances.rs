@@ -54,7 +54,7 @@ impl fmt::Display for Checked {
 impl Job for Clearances {
     const NAME: &'static str = "clearances";
     type Item = Checked;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<Checked> {
         self.0.read(|state| {

@@ -85,7 +85,7 @@ impl Deadlines {
 impl Job for Deadlines {
     const NAME: &'static str = "deadlines";
     type Item = ProposalId;
-    type Memory = DeadlineScratch;
+    type Scratch = DeadlineScratch;
 
     fn items(&self) -> Vec<ProposalId> {
         self.bus.read(|state| state.opened_at.keys().copied().collect())

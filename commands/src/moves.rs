@@ -63,7 +63,7 @@ pub struct InternalTransferScratch {
 impl Job for Moves {
     const NAME: &'static str = "moves";
     type Item = WalletId;
-    type Memory = InternalTransferScratch;
+    type Scratch = InternalTransferScratch;
 
     fn items(&self) -> Vec<WalletId> {
         let is_item = |state: &State, id: WalletId, wallet: &Wallet| {

@@ -32,7 +32,7 @@ type Refused = BTreeMap<Asset, (Timestamp, String)>;
 impl Job for Prices {
     const NAME: &'static str = "prices";
     type Item = &'static str;
-    type Memory = Refused;
+    type Scratch = Refused;
 
     fn items(&self) -> Vec<&'static str> {
         vec!["source"]

@@ -121,7 +121,7 @@ impl Job for Epochs {
     /// The trees of all clients are built in one step.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = &'static str;
-    type Memory = SigningProgress;
+    type Scratch = SigningProgress;
 
     fn items(&self) -> Vec<&'static str> {
         vec![ITEM]

@@ -13,7 +13,7 @@ pub struct Shortfalls(pub Bus);
 impl Job for Shortfalls {
     const NAME: &'static str = "shortfalls";
     type Item = AccountId;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<AccountId> {
         self.0.read(|state| state.owing.iter().copied().collect())

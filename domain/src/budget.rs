@@ -136,7 +136,7 @@ mod tests {
         let mut budget = FeeBudget::default().on(at(3));
         for (n, cost) in [(1, 30), (2, 50)] {
             budget.begin(id(n), Amount::new(60));
-            budget.attempt(id(n), Amount::new(cost), FundsModel::Nonces);
+            budget.attempt(id(n), Amount::new(cost), FundsModel::AccountWithNonce);
         }
         budget.end(id(1));
         assert_eq!(budget.authorised(), Amount::new(90));
@@ -155,7 +155,7 @@ mod tests {
             budget.reopen(id(n), Amount::new(60));
         }
         budget.check_cancellation(id(1), TOTAL).unwrap();
-        budget.attempt(id(1), Amount::new(30), FundsModel::Nonces);
+        budget.attempt(id(1), Amount::new(30), FundsModel::AccountWithNonce);
         budget.check_cancellation(id(1), TOTAL).unwrap();
         assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().rule, ErrorCode::Budget);
         budget.end(id(1));
@@ -172,7 +172,7 @@ mod tests {
         budget.check(Amount::new(40), TOTAL).unwrap();
         // A later attempt may state a lower cost, but an earlier one can still take effect.
         for cost in [5, 10, 1] {
-            budget.attempt(id(1), Amount::new(cost), FundsModel::Nonces);
+            budget.attempt(id(1), Amount::new(cost), FundsModel::AccountWithNonce);
         }
         budget.end(id(1));
         assert_eq!((budget.authorised(), budget.left(TOTAL)), (Amount::new(10), Amount::new(90)));
@@ -181,9 +181,11 @@ mod tests {
 
     #[test]
     fn where_each_attempt_can_cost_its_fee_all_of_them_count() {
-        for (funds, cost) in
-            [(FundsModel::Outputs, 10), (FundsModel::Plain, 16), (FundsModel::Expiring, 16)]
-        {
+        for (funds, cost) in [
+            (FundsModel::Utxo, 10),
+            (FundsModel::AccountWithMarker, 16),
+            (FundsModel::AccountWithExpiry, 16),
+        ] {
             let mut budget = FeeBudget::default();
             budget.begin(id(1), Amount::new(60));
             for cost in [5, 10, 1] {

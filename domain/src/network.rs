@@ -73,32 +73,32 @@ enum Assets {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FundsModel {
     /// As transaction outputs (UTXOs). Each is spent once, as a whole.
-    Outputs,
+    Utxo,
     /// As the balance of an account, whose transactions are numbered.
-    Nonces,
+    AccountWithNonce,
     /// As the balance of an account, whose transactions have no numbers. On Solana, each attempt of a transfer
     /// creates the same receipt account. It can be created only once, so only one attempt can take effect.
-    Plain,
+    AccountWithMarker,
     /// Like `Plain`, but nothing except its expiry excludes a transaction. So a transfer has only one valid
     /// transaction at a time.
-    Expiring,
+    AccountWithExpiry,
     /// As one balance for all of the wallet's addresses, with a node of ours. It makes each payment once, and
     /// takes nothing for one that fails.
-    Pooled,
+    NodeBalance,
 }
 
 impl FundsModel {
     /// Whether a wallet's money is in UTXOs.
     pub const fn has_utxos(self) -> bool {
-        matches!(self, Self::Outputs)
+        matches!(self, Self::Utxo)
     }
 
     /// Whether each attempt of a transfer can cost its fee, because one that fails uses up nothing that the
     /// next ones need.
     pub const fn charges_each_attempt(self) -> bool {
         match self {
-            Self::Outputs | Self::Nonces | Self::Pooled => false,
-            Self::Plain | Self::Expiring => true,
+            Self::Utxo | Self::AccountWithNonce | Self::NodeBalance => false,
+            Self::AccountWithMarker | Self::AccountWithExpiry => true,
         }
     }
 }
@@ -164,51 +164,51 @@ macro_rules! networks {
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
     // => for main networks: what people call the network and its coin, and a block explorer
-    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Outputs, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
+    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
-    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
-    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Outputs, Coins, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
+    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
+    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Utxo, Coins, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
         => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
-    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Outputs, Coins, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
+    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Utxo, Coins, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
     /// The id names the first block that Bitcoin doesn't have.
-    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Outputs, Coins, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
+    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Utxo, Coins, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
         => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
     /// The id is the same as for Bitcoin's regtest, because both chains begin with the same block.
-    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
-    ETHEREUM: "ethereum", "eip155:1", Nonces, Tokens, Ecdsa, Capped, Node, 12_000, "ETH", 18, "wei"
+    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
+    ETHEREUM: "ethereum", "eip155:1", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 12_000, "ETH", 18, "wei"
         => "Ethereum", "Ether", "https://etherscan.io/tx/";
     /// A development chain: anvil's and hardhat's default chain id.
-    ETHEREUM_DEV: "ethereum-dev", "eip155:31337", Nonces, Tokens, Ecdsa, Capped, Node, 0, "ETH", 18, "wei";
-    POLYGON: "polygon", "eip155:137", Nonces, Tokens, Ecdsa, Capped, Preview, 2_000, "POL", 18, "wei"
+    ETHEREUM_DEV: "ethereum-dev", "eip155:31337", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 0, "ETH", 18, "wei";
+    POLYGON: "polygon", "eip155:137", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 2_000, "POL", 18, "wei"
         => "Polygon", "Polygon", "https://polygonscan.com/tx/";
-    BSC: "bsc", "eip155:56", Nonces, Tokens, Ecdsa, Capped, Preview, 750, "BNB", 18, "wei"
+    BSC: "bsc", "eip155:56", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, "BNB", 18, "wei"
         => "BNB Chain", "BNB", "https://bscscan.com/tx/";
-    ARBITRUM: "arbitrum", "eip155:42161", Nonces, Tokens, Ecdsa, Capped, Preview, 250, "ETH", 18, "wei"
+    ARBITRUM: "arbitrum", "eip155:42161", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, "ETH", 18, "wei"
         => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
-    OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, Preview, 2_000, "ETH", 18, "wei"
+    OPTIMISM: "optimism", "eip155:10", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, "ETH", 18, "wei"
         => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
-    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport"
+    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport"
         => "Solana", "Solana", "https://explorer.solana.com/tx/";
     /// The public test network.
-    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport";
-    TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
+    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport";
+    TRON: "tron", "tron:728126428", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
         => "Tron", "Tron", "https://tronscan.org/#/transaction/";
     /// A public test network.
-    TRON_NILE: "tron-nile", "tron:3448148188", Expiring, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun";
-    CARDANO: "cardano", "cardano:1-764824073", Outputs, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace"
+    TRON_NILE: "tron-nile", "tron:3448148188", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun";
+    CARDANO: "cardano", "cardano:1-764824073", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace"
         => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
     /// The public test network that is upgraded with the main one.
-    CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Outputs, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace";
-    STARKNET: "starknet", "starknet:SN_MAIN", Nonces, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri"
+    CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace";
+    STARKNET: "starknet", "starknet:SN_MAIN", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri"
         => "Starknet", "Starknet", "https://voyager.online/tx/";
     /// The public test network.
-    STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", Nonces, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri";
+    STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri";
     /// A development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are simpler.
-    STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", Nonces, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
+    STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
     /// Its chain is the institution's own node, which numbers its payments like blocks. The id is that of the
     /// chain under its channels.
-    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", Pooled, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
-    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", Pooled, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
+    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", NodeBalance, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
+    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", NodeBalance, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -289,7 +289,7 @@ impl Network {
 
     /// Whether its wallets are with a node of the institution's own, which asks to be paid by invoices.
     pub const fn has_own_node(self) -> bool {
-        matches!(self.row.funds, FundsModel::Pooled)
+        matches!(self.row.funds, FundsModel::NodeBalance)
     }
 
     /// Whether wallets on this network can hold the asset, if the policy admits it.

@@ -131,22 +131,21 @@ impl Desk {
     /// in shares.
     pub fn key(&self, network: Network) -> String {
         self.key_of(match (network.funds(), network.signs()) {
-            (FundsModel::Plain | FundsModel::Pooled, _) | (_, SignatureKind::Ed25519) => {
-                Protocol::FrostEd25519
-            }
-            (FundsModel::Outputs, SignatureKind::Taproot) => Protocol::FrostSecp256k1Tr,
-            (FundsModel::Outputs, SignatureKind::Ecdsa) | (FundsModel::Expiring, _) => {
+            (FundsModel::AccountWithMarker | FundsModel::NodeBalance, _)
+            | (_, SignatureKind::Ed25519) => Protocol::FrostEd25519,
+            (FundsModel::Utxo, SignatureKind::Taproot) => Protocol::FrostSecp256k1Tr,
+            (FundsModel::Utxo, SignatureKind::Ecdsa) | (FundsModel::AccountWithExpiry, _) => {
                 Protocol::Dkls23Secp256k1
             }
-            (FundsModel::Nonces, _) => Protocol::Pkcs11Secp256k1,
+            (FundsModel::AccountWithNonce, _) => Protocol::Pkcs11Secp256k1,
         })
     }
 
     /// Creates a key that two of the first three signers hold in shares, or the fourth in its HSM.
     pub fn key_of(&self, protocol: Protocol) -> String {
         let (threshold, holders) = match protocol.scheme() {
-            Kept::Whole => (1, &self.signers[3..4]),
-            Kept::Shares | Kept::Cosigners => (2, &self.signers[..3]),
+            Kept::SingleKey => (1, &self.signers[3..4]),
+            Kept::Threshold | Kept::Multisig => (2, &self.signers[..3]),
         };
         let protocol = protocol.name();
         let request =
@@ -455,21 +454,21 @@ impl Deployment {
     pub fn deposit_token(&self, custody: &Custody, contract: &str, units: u128) {
         self.credit(custody, units, || {
             match custody.network.funds() {
-                FundsModel::Outputs => {
+                FundsModel::Utxo => {
                     let token = Some((contract, units));
                     self.networks.cardano().fund(&custody.address, ALONG, token);
                 }
-                FundsModel::Plain => {
+                FundsModel::AccountWithMarker => {
                     self.networks.solana().pay_token(contract, &custody.address, units);
                 }
-                FundsModel::Expiring => {
+                FundsModel::AccountWithExpiry => {
                     self.networks.tron().pay_token(contract, &custody.address, units);
                 }
-                FundsModel::Pooled => unreachable!("it has no tokens"),
-                FundsModel::Nonces if custody.network == Devnet::NETWORK => {
+                FundsModel::NodeBalance => unreachable!("it has no tokens"),
+                FundsModel::AccountWithNonce if custody.network == Devnet::NETWORK => {
                     self.networks.starknet().pay_token(contract, &custody.address, units);
                 }
-                FundsModel::Nonces => {
+                FundsModel::AccountWithNonce => {
                     self.networks.ethereum.pay_token(contract, &custody.address, units);
                 }
             }
@@ -491,11 +490,13 @@ impl Deployment {
         self.deposit(coins, amounts(coins.network).0);
         self.deposit_token(tokens, contract, units);
         match coins.network.funds() {
-            FundsModel::Plain => self.networks.solana().replace(BLOCKS),
-            FundsModel::Expiring => self.networks.tron().replace(BLOCKS),
-            FundsModel::Pooled => unreachable!("it has no tokens, and nothing replaces its events"),
-            FundsModel::Nonces => self.networks.starknet().replace(ON_STARKNET),
-            FundsModel::Outputs => self.networks.cardano().replace(BLOCKS),
+            FundsModel::AccountWithMarker => self.networks.solana().replace(BLOCKS),
+            FundsModel::AccountWithExpiry => self.networks.tron().replace(BLOCKS),
+            FundsModel::NodeBalance => {
+                unreachable!("it has no tokens, and nothing replaces its events")
+            }
+            FundsModel::AccountWithNonce => self.networks.starknet().replace(ON_STARKNET),
+            FundsModel::Utxo => self.networks.cardano().replace(BLOCKS),
         }
         for Custody { account, .. } in [coins, tokens] {
             self.desk.await_available(account, 0);
@@ -555,26 +556,28 @@ impl Deployment {
     /// Pays to the deposit address, and mines until the payment is final.
     pub fn send(&self, custody: &Custody, amount: u128) {
         match custody.network.funds() {
-            FundsModel::Plain => {
+            FundsModel::AccountWithMarker => {
                 let lamports = u64::try_from(amount).expect("at most 2^64 lamports");
                 self.networks.solana().fund(&custody.address, lamports);
             }
-            FundsModel::Expiring => {
+            FundsModel::AccountWithExpiry => {
                 let sun = u64::try_from(amount).expect("at most 2^64 sun");
                 self.networks.tron().fund(&custody.address, sun);
             }
-            FundsModel::Pooled => {
+            FundsModel::NodeBalance => {
                 let invoice = self.desk.invoice(custody, amount);
                 self.networks.lightning().payee.pay(&invoice).expect("a payment");
             }
-            FundsModel::Nonces if custody.network == Devnet::NETWORK => {
+            FundsModel::AccountWithNonce if custody.network == Devnet::NETWORK => {
                 self.networks.starknet().fund(&custody.address, amount);
             }
-            FundsModel::Nonces => drop(self.networks.ethereum.fund(&custody.address, amount)),
-            FundsModel::Outputs if custody.network == Emulator::NETWORK => {
+            FundsModel::AccountWithNonce => {
+                drop(self.networks.ethereum.fund(&custody.address, amount))
+            }
+            FundsModel::Utxo if custody.network == Emulator::NETWORK => {
                 self.networks.cardano().fund(&custody.address, amount, None);
             }
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 let network = custody.network;
                 let amount = u64::try_from(amount).expect("an amount of the Bitcoin family");
                 self.networks.utxo(network).fund(&custody.address, amount);
@@ -616,17 +619,17 @@ impl Deployment {
     pub fn node_knows(&self, network: Network, transaction: &str) -> bool {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let node: Box<dyn ChainNode> = match network.funds() {
-            FundsModel::Plain => Box::new(self.networks.solana().client()),
-            FundsModel::Expiring => Box::new(self.networks.tron().client()),
-            FundsModel::Pooled => unreachable!("ask the payee's node"),
-            FundsModel::Nonces if network == Devnet::NETWORK => {
+            FundsModel::AccountWithMarker => Box::new(self.networks.solana().client()),
+            FundsModel::AccountWithExpiry => Box::new(self.networks.tron().client()),
+            FundsModel::NodeBalance => unreachable!("ask the payee's node"),
+            FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
                 Box::new(self.networks.starknet().client())
             }
-            FundsModel::Nonces => Box::new(self.networks.ethereum.client()),
-            FundsModel::Outputs if network == Emulator::NETWORK => {
+            FundsModel::AccountWithNonce => Box::new(self.networks.ethereum.client()),
+            FundsModel::Utxo if network == Emulator::NETWORK => {
                 Box::new(self.networks.cardano().client())
             }
-            FundsModel::Outputs => Box::new(self.networks.utxo(network).client()),
+            FundsModel::Utxo => Box::new(self.networks.utxo(network).client()),
         };
         let status = runtime.block_on(node.status(&transaction.into(), 0));
         matches!(status.expect("the node answers"), TransactionStatus::InBlock(_))

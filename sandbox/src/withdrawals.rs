@@ -90,17 +90,20 @@ impl Withdrawals {
         let stays = if is_lightning { LightningNetwork::STAYS } else { 0 };
         let funds = each * count as u128 + stays;
         match network.funds() {
-            FundsModel::Outputs if network == Emulator::NETWORK => {
+            FundsModel::Utxo if network == Emulator::NETWORK => {
                 for _ in 0..count {
                     strongroom.networks.cardano().fund(&custody.address, each, None);
                 }
                 strongroom.networks.mine(network, FINAL);
             }
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 let each = u64::try_from(each).expect("an amount of the Bitcoin family");
                 coins(strongroom, &custody, each, count);
             }
-            FundsModel::Nonces | FundsModel::Expiring | FundsModel::Plain | FundsModel::Pooled => {
+            FundsModel::AccountWithNonce
+            | FundsModel::AccountWithExpiry
+            | FundsModel::AccountWithMarker
+            | FundsModel::NodeBalance => {
                 strongroom.send(&custody, funds);
             }
         }

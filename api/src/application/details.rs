@@ -506,7 +506,8 @@ fn last_drill(backup: &Row) -> Result<Timestamp, QueryError> {
 
 /// The holders of a key in shares that have no backup of the share in use.
 fn not_backed_up(key: &Row) -> Value {
-    let in_shares = protocol(key.text("protocol")).map(Protocol::scheme) == Some(KeyScheme::Shares);
+    let in_shares =
+        protocol(key.text("protocol")).map(Protocol::scheme) == Some(KeyScheme::Threshold);
     if !in_shares || key.get("public_key").is_null() {
         return json!([]);
     }

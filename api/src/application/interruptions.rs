@@ -69,7 +69,7 @@ fn paying_wallet(key: &Key) -> Option<WalletId> {
     let existing = key.existing().ok()?;
     existing
         .wallet
-        .filter(|_| !existing.retired && existing.plan.protocol.scheme() != KeyScheme::Cosigners)
+        .filter(|_| !existing.retired && existing.plan.protocol.scheme() != KeyScheme::Multisig)
 }
 
 /// `able` are the signers that can use the key now.

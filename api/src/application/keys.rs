@@ -10,7 +10,7 @@ use strongroom_chains::{
     backup::check_commitment,
     bitcoin::{
         Chain,
-        multisig::{CosignerSet, CosignerSetError, KeyExpression, ScriptType, shape_of},
+        multisig::{CosignerSet, CosignerSetError, KeyExpression, ScriptType, script_type},
     },
     spend_proof::verify_cosigner,
 };
@@ -150,7 +150,7 @@ impl Application {
             networks.filter_map(|network| Chain::for_network(*network).ok()).collect()
         });
         // Other keys have no shape. The command refuses cosigners of them, so any shape will do here.
-        let shape = shape_of(protocol).unwrap_or(ScriptType::P2wsh);
+        let shape = script_type(protocol).unwrap_or(ScriptType::P2wsh);
         let cosigners = cosigners.into_iter().map(|NewCosigner { name, key }| {
             match KeyExpression::import(&key, shape, &networks) {
                 Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
@@ -219,7 +219,7 @@ impl Application {
         let now = self.bus().now();
         self.bus().read(|state| {
             let keys = state.keys.values().filter_map(|key| key.existing().ok());
-            let in_shares = keys.filter(|key| key.plan.protocol.scheme() == KeyScheme::Shares);
+            let in_shares = keys.filter(|key| key.plan.protocol.scheme() == KeyScheme::Threshold);
             let due_times: Vec<_> = in_shares
                 .flat_map(|key| {
                     key.holders.values().map(move |holder| {

@@ -360,7 +360,7 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
 
 /// Refuses payments that nodes don't relay, because they would wait forever.
 fn check_relayed(intent: &Intent) -> Result<(), Failure> {
-    let least = strongroom_chains::least_payment(intent.network, intent.asset, &intent.destination)
+    let least = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
         .map_err(|error| Failure::Address(format!("destination: {error}")))?;
     let arrives = intent.amount_after_fee(intent.fee_cap)?;
     // An amount of zero passes here, because the command refuses it with a better reason.

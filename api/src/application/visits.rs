@@ -120,8 +120,8 @@ impl Application {
         let end = self.bus().log().head().position.get();
         // If too few witnesses are left for the key that needs most, the signer can still use others. Each needs at
         // least an overlap of 1, which is more than half of the witnesses.
-        if self.checkpoints().wait_until_covered(end, overlap).await.is_err() {
-            let covered = self.checkpoints().wait_until_covered(end, 1).await;
+        if self.checkpoints().wait_until_witnessed(end, overlap).await.is_err() {
+            let covered = self.checkpoints().wait_until_witnessed(end, 1).await;
             covered.map_err(|error| Failure::Unavailable(error.to_string()))?;
         }
         let after = medium.after.unwrap_or(last_read);

@@ -98,7 +98,7 @@ impl Job for Mailer {
     const CONCURRENCY: usize = 4;
     type Item = PersonId;
     /// `None` until it was read from the server's state.
-    type Memory = Option<LastMail>;
+    type Scratch = Option<LastMail>;
 
     fn items(&self) -> Vec<PersonId> {
         self.bus.read(|state| {

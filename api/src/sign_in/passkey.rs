@@ -181,7 +181,7 @@ pub struct CopiedPasskeys(pub Arc<SignIn>);
 impl Job for CopiedPasskeys {
     const NAME: &'static str = "copied-passkeys";
     type Item = PersonId;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<PersonId> {
         self.0.charter.people()

@@ -11,7 +11,7 @@ use strongroom_domain::{
     Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Spends,
     Timestamp, Token, Tokens, Txid,
     deposit::{BlockRef, DepositOrigin},
-    wallet::{OutPoint, SingleUse},
+    wallet::{ConflictKey, OutPoint},
 };
 
 /// Boxed, so that [`ChainNode`] can be used as a trait object.
@@ -150,7 +150,7 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// The confirmed transaction that spent an output, or created an account. Only for networks where
     /// signatures change a transaction's id; others return `None`. `since` as in [`Self::status`].
-    fn spender<'a>(&'a self, _used: &'a SingleUse, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
+    fn spender<'a>(&'a self, _used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
         Box::pin(async { Ok(None) })
     }
 

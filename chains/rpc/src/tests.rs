@@ -6,7 +6,7 @@ mod unreadable;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_chains::solana::receipt;
-use strongroom_domain::wallet::SingleUse;
+use strongroom_domain::wallet::ConflictKey;
 use strongroom_domain::{Address, Amount, Asset, Bytes, Network, Token, Tokens};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -387,6 +387,6 @@ async fn a_payment_on_solana_is_found_by_its_receipt() {
         ("ours", executed(&raw)),
     ];
     let node = connect(Network::SOLANA, serve(answers).await).unwrap();
-    let created = SingleUse::Receipt(receipt(&raw).unwrap());
+    let created = ConflictKey::Receipt(receipt(&raw).unwrap());
     assert_eq!(node.spender(&created, 0).await, Ok(Some(Bytes(raw))));
 }

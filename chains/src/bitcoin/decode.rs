@@ -7,7 +7,7 @@ use bitcoin::{Transaction, TxOut};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     AddressPath, Amount, Branch, Txid,
-    wallet::{OutPoint, SingleUse},
+    wallet::{ConflictKey, OutPoint},
 };
 
 impl UnsignedTx {
@@ -65,8 +65,8 @@ impl multisig::UnsignedTx {
 fn takes<'a>(
     spends: impl Iterator<Item = OutPoint>,
     coins: impl Iterator<Item = &'a TxOut>,
-) -> BTreeMap<SingleUse, Amount> {
-    spends.map(SingleUse::Output).zip(coins.map(amount)).collect()
+) -> BTreeMap<ConflictKey, Amount> {
+    spends.map(ConflictKey::Output).zip(coins.map(amount)).collect()
 }
 
 /// Returns the payments, and the one output that may return to the wallet's change address. An
@@ -75,7 +75,7 @@ fn outputs(
     chain: &Chain,
     transaction: &Transaction,
     owns: Ownership<'_>,
-) -> Result<(Vec<Payment>, BTreeMap<SingleUse, Amount>), DecodeError> {
+) -> Result<(Vec<Payment>, BTreeMap<ConflictKey, Amount>), DecodeError> {
     let mut payments = Vec::new();
     let mut change = BTreeMap::new();
     let txid = Txid::from(transaction.compute_txid().to_string());
@@ -89,7 +89,7 @@ fn outputs(
             payments.push(Payment { asset, to, amount: amount(paid) });
         } else if change.is_empty() {
             let outpoint = OutPoint { txid: txid.clone(), vout };
-            change.insert(SingleUse::Output(outpoint), amount(paid));
+            change.insert(ConflictKey::Output(outpoint), amount(paid));
         } else {
             return Err(DecodeError::SecondChange { output });
         }

@@ -44,10 +44,10 @@ impl SpendCondition {
         }
         let key = GroupKey::from_bytes(key)?;
         match protocol.scheme() {
-            KeyScheme::Shares => Ok(Self::Key(key.child(path.into())?.to_bytes())),
+            KeyScheme::Threshold => Ok(Self::Key(key.child(path.into())?.to_bytes())),
             // A device signs only with its key, never with a child.
-            KeyScheme::Whole => Ok(Self::Script(key.to_bytes(), path)),
-            KeyScheme::Cosigners => Err(NoKey::Protocol { protocol, path }),
+            KeyScheme::SingleKey => Ok(Self::Script(key.to_bytes(), path)),
+            KeyScheme::Multisig => Err(NoKey::Protocol { protocol, path }),
         }
     }
 

@@ -37,8 +37,10 @@ impl MessageScheme for Bitcoin {
         };
         let hash = match sender.key.plan.protocol.scheme() {
             _ if chain.cash => cash::message_hash(text),
-            KeyScheme::Shares | KeyScheme::Whole => key_path_hash(script(chain, &address)?, text)?,
-            KeyScheme::Cosigners => {
+            KeyScheme::Threshold | KeyScheme::SingleKey => {
+                key_path_hash(script(chain, &address)?, text)?
+            }
+            KeyScheme::Multisig => {
                 // Every cosigner signs the same hash.
                 let payloads = multisig::UnsignedTx::for_message(sender, text)?.payloads(0);
                 payloads.first().ok_or_else(|| bad("the wallet has no cosigners"))?.digest

@@ -105,7 +105,7 @@ impl ChainFamily for Bitcoin {
         Chain::for_network(network).map_or(1, |chain| chain.coin_type)
     }
 
-    fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
+    fn min_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
         let network = asset.network();
         let chain =
             Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
@@ -187,10 +187,10 @@ fn parse_unsigned(
 ) -> Result<AnyUnsignedTx, TransactionError> {
     let chain = Chain::for_network(network)?;
     match key.plan.protocol.scheme() {
-        KeyScheme::Shares | KeyScheme::Whole => {
+        KeyScheme::Threshold | KeyScheme::SingleKey => {
             UnsignedTx::parse(chain, unsigned.as_slice()).map(AnyUnsignedTx::OneKey).map_err(bad)
         }
-        KeyScheme::Cosigners => {
+        KeyScheme::Multisig => {
             multisig::of_wallet(chain, key, unsigned).map(AnyUnsignedTx::Cosigners)
         }
     }

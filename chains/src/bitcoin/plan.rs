@@ -66,7 +66,7 @@ const MAX_DEVICE_INPUTS: usize = 100;
 
 /// The maximum number of inputs that signers can sign together. For Taproot keys, the relay limit
 /// is lower.
-fn most_inputs(key: &ActiveKey) -> usize {
+fn max_inputs(key: &ActiveKey) -> usize {
     if key.plan.protocol == Protocol::Dkls23Secp256k1 {
         let others = usize::from(key.plan.threshold).saturating_sub(1);
         return MAX_ECDSA_HASHES.checked_div(others).unwrap_or(MAX_ECDSA_HASHES);
@@ -113,12 +113,14 @@ impl Planner for Bitcoin {
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.holding.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
-            KeyScheme::Shares | KeyScheme::Whole => next_of_key(chain, context, stuck, &owns, bid),
-            KeyScheme::Cosigners => next_of_cosigners(chain, stuck, &owns, bid),
+            KeyScheme::Threshold | KeyScheme::SingleKey => {
+                bump_single_key(chain, context, stuck, &owns, bid)
+            }
+            KeyScheme::Multisig => bump_multisig(chain, stuck, &owns, bid),
         }
     }
 
-    fn is_outbid(
+    fn is_underpriced(
         &self,
         network: Network,
         unsigned: &Bytes,
@@ -140,10 +142,10 @@ impl Planner for Bitcoin {
     }
 
     fn max_sweep_inputs(&self, key: &ActiveKey) -> usize {
-        match multisig::shape_of(key.plan.protocol) {
+        match multisig::script_type(key.plan.protocol) {
             Some(ScriptType::P2wsh) => MAX_SWEPT_BY_P2WSH_MULTISIG,
             Some(ScriptType::P2tr) => MAX_SWEPT_BY_P2TR_MULTISIG,
-            None => MAX_SWEPT.min(most_inputs(key)),
+            None => MAX_SWEPT.min(max_inputs(key)),
         }
     }
 }
@@ -182,7 +184,7 @@ pub(super) fn select_utxos(
         fee_cap: intent.fee_cap,
         rate,
         input: input_weight,
-        most_inputs: most_inputs(&payer.key),
+        max_inputs: max_inputs(&payer.key),
         coins: &utxos.free,
         keep: &keep,
     };
@@ -221,7 +223,7 @@ fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
     }
 }
 
-fn next_of_key(
+fn bump_single_key(
     chain: &'static Chain,
     context: &WalletContext<'_>,
     stuck: &StuckTransfer<'_>,
@@ -238,7 +240,7 @@ fn next_of_key(
     let unsigned = match stuck.returns {
         None => {
             let earlier = parse(stuck.payment()?)?;
-            replace(&earlier, owns, stuck.pays_less(), outbid(bid, earlier.rate()))?
+            replace(&earlier, owns, stuck.pays_less(), bumped(bid, earlier.rate()))?
         }
         Some(ReturnPurpose::Cancellation) => {
             // The transfer's payments spend the same UTXOs, so they and this exclude each other.
@@ -259,7 +261,7 @@ fn next_of_key(
     })
 }
 
-fn next_of_cosigners(
+fn bump_multisig(
     chain: &'static Chain,
     stuck: &StuckTransfer<'_>,
     owns: Ownership<'_>,
@@ -272,7 +274,7 @@ fn next_of_cosigners(
         multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bid)?
     } else {
         let earlier = parse(stuck.payment()?)?;
-        multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), outbid(bid, earlier.rate()))?
+        multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), bumped(bid, earlier.rate()))?
     };
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),
@@ -294,7 +296,7 @@ impl From<FeeBumpError> for PlanError {
 const MIN_INCREASE: u64 = 25;
 
 /// Raises the market's rate to a quarter more than the earlier offer, if that is higher.
-fn outbid(market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
+fn bumped(market: FeeBump, earlier_rate: Option<SatPerKvb>) -> FeeBump {
     let earlier = earlier_rate.map_or(0, |rate| rate.0);
     let raised = earlier.saturating_add(earlier.saturating_mul(MIN_INCREASE) / 100);
     FeeBump { rate: market.rate.max(SatPerKvb(raised)), ..market }

@@ -26,7 +26,7 @@ pub struct SelectionRequest<'a> {
     /// The weight of one input: [`super::KEY_PATH_INPUT`], or that of the wallet's descriptor.
     pub input: WeightUnits,
     /// The maximum number of inputs that the wallet's signers can sign together.
-    pub most_inputs: usize,
+    pub max_inputs: usize,
     /// Confirmed UTXOs that may be spent.
     pub coins: &'a [Utxo],
     /// UTXOs that must be spent. If an earlier payment of the account was cancelled, an output of
@@ -117,21 +117,21 @@ struct Goal<'a> {
     request: &'a SelectionRequest<'a>,
     amount: u64,
     /// The dust limit of the payment. Whoever forms a batch checks each of its payments.
-    least_payment: u64,
+    min_payment: u64,
     /// The script lengths of the change, and then of the payments.
     scripts: Vec<usize>,
-    least_change: u64,
+    min_change: u64,
 }
 
 impl<'a> Goal<'a> {
     fn from_request(request: &'a SelectionRequest<'a>) -> Result<Self, SelectionError> {
-        let least_rate = request.chain.relay_rate;
-        if request.rate < least_rate {
-            return Err(SelectionError::RateTooLow { rate: request.rate.0, least: least_rate.0 });
+        let min_rate = request.chain.relay_rate;
+        if request.rate < min_rate {
+            return Err(SelectionError::RateTooLow { rate: request.rate.0, least: min_rate.0 });
         }
         let amount = units(request.chain, request.amount)?;
         let scripts: Vec<_> = request.destinations.iter().map(Destination::script).collect();
-        let least_payment = scripts.first().and_then(|script| dust_limit(request.chain, script));
+        let min_payment = scripts.first().and_then(|script| dust_limit(request.chain, script));
         // Only the length of the script and its type matter here.
         let change = if request.chain.cash {
             Destination::P2pkh([0; 20]).script()
@@ -141,9 +141,9 @@ impl<'a> Goal<'a> {
         let goal = Self {
             request,
             amount,
-            least_payment: least_payment.ok_or(SelectionError::OutOfRange)?,
+            min_payment: min_payment.ok_or(SelectionError::OutOfRange)?,
             scripts: [&change].into_iter().chain(&scripts).map(|script| script.len()).collect(),
-            least_change: dust_limit(request.chain, &change).ok_or(SelectionError::OutOfRange)?,
+            min_change: dust_limit(request.chain, &change).ok_or(SelectionError::OutOfRange)?,
         };
         goal.check_dust(0)?;
         Ok(goal)
@@ -153,18 +153,18 @@ impl<'a> Goal<'a> {
     fn check_dust(&self, fee: u64) -> Result<(), SelectionError> {
         let fee = if self.request.includes_fee { fee } else { 0 };
         let arrives = self.amount.saturating_sub(fee);
-        if arrives >= self.least_payment {
+        if arrives >= self.min_payment {
             return Ok(());
         }
-        Err(SelectionError::Dust { amount: amount(arrives), least: amount(self.least_payment) })
+        Err(SelectionError::Dust { amount: amount(arrives), least: amount(self.min_payment) })
     }
 
     /// The minimum fee for this number of inputs, with or without change.
-    fn least_fee(&self, inputs: usize, change: bool) -> Result<u64, SelectionError> {
+    fn min_fee(&self, inputs: usize, change: bool) -> Result<u64, SelectionError> {
         let scripts = self.scripts.get(usize::from(!change)..).unwrap_or_default();
         let weight =
             weight_with(self.request.input, inputs, scripts).ok_or(SelectionError::OutOfRange)?;
-        if weight > MAX_STANDARD || inputs > self.request.most_inputs {
+        if weight > MAX_STANDARD || inputs > self.request.max_inputs {
             return Err(SelectionError::TooLarge);
         }
         fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)
@@ -173,11 +173,11 @@ impl<'a> Goal<'a> {
     /// The amount that this number of UTXOs with this sum must reach.
     fn needed(&self, inputs: usize, sum: u64) -> Result<u64, SelectionError> {
         let more = if !self.request.includes_fee {
-            self.least_fee(inputs, false)?
+            self.min_fee(inputs, false)?
         } else if sum > self.amount {
             // The rest belongs to other clients, so it must return as change and not go to the
             // payee or the fee.
-            self.least_change
+            self.min_change
         } else {
             0
         };
@@ -193,10 +193,10 @@ impl<'a> Goal<'a> {
         let rest = sum.checked_sub(self.amount).ok_or(SelectionError::OutOfRange)?;
         if self.request.includes_fee {
             let change = Some(rest).filter(|change| *change > 0);
-            return Ok((change, self.least_fee(inputs, change.is_some())?));
+            return Ok((change, self.min_fee(inputs, change.is_some())?));
         }
-        let with_change = self.least_fee(inputs, true)?;
-        let change = rest.checked_sub(with_change).filter(|change| *change >= self.least_change);
+        let with_change = self.min_fee(inputs, true)?;
+        let change = rest.checked_sub(with_change).filter(|change| *change >= self.min_change);
         Ok(if change.is_some() { (change, with_change) } else { (None, rest) })
     }
 }

@@ -67,7 +67,7 @@ pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressErro
         _ => false,
     };
     // The comparison of the text also finds leftover bits at the end.
-    if has_right_length && kind & 0x0f == chain.id && spell(chain, &bytes)?.as_str() == lower {
+    if has_right_length && kind & 0x0f == chain.id && encode(chain, &bytes)?.as_str() == lower {
         Ok(bytes)
     } else {
         Err(refuse())
@@ -75,7 +75,7 @@ pub(super) fn parse(network: Network, text: &str) -> Result<Vec<u8>, AddressErro
 }
 
 /// The canonical text of an address with these bytes.
-pub(super) fn spell(chain: &Chain, bytes: &[u8]) -> Result<Address, AddressError> {
+pub(super) fn encode(chain: &Chain, bytes: &[u8]) -> Result<Address, AddressError> {
     let refuse = || AddressError::NotAnAddress { network: chain.network };
     let hrp = Hrp::parse(chain.hrp).map_err(|_| refuse())?;
     Ok(bech32::encode::<Bech32>(hrp, bytes).map_err(|_| refuse())?.parse()?)
@@ -102,7 +102,7 @@ pub(super) fn of_key(network: Network, key: &[u8]) -> Result<Address, KeyError> 
     let key = ed25519::child(key, None)?;
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
     let bytes = [&[KEY_ALONE | chain.id][..], &hash_of(&key)].concat();
-    spell(chain, &bytes).map_err(|_| KeyError)
+    encode(chain, &bytes).map_err(|_| KeyError)
 }
 
 /// The address at `path` below a wallet's key.
@@ -113,7 +113,7 @@ pub(super) fn at(
     path: AddressPath,
 ) -> Result<Address, KeyAddressError> {
     let (spending_key, _path) = spending_key(protocol, key, path)?;
-    if path == AddressPath::OWN || protocol.scheme() == KeyScheme::Shares {
+    if path == AddressPath::OWN || protocol.scheme() == KeyScheme::Threshold {
         return Ok(of_key(network, &spending_key)?);
     }
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
@@ -122,7 +122,7 @@ pub(super) fn at(
     let stake = hash_of(&[HASH_PREFIX, &branch, &index].concat());
     let kind = KEY_AND_STAKE | chain.id;
     let bytes = [&[kind][..], &hash_of(&spending_key), &stake].concat();
-    Ok(spell(chain, &bytes).map_err(|_| KeyError)?)
+    Ok(encode(chain, &bytes).map_err(|_| KeyError)?)
 }
 
 /// The key that spends what the address at `path` gets, and its path if it is a child.
@@ -132,9 +132,9 @@ pub(super) fn spending_key(
     path: AddressPath,
 ) -> Result<([u8; 32], Option<KeyPath>), KeyAddressError> {
     match protocol.scheme() {
-        KeyScheme::Shares => Ok((key_at(protocol, key, path)?, path_of(path))),
-        KeyScheme::Whole => Ok((key_at(protocol, key, AddressPath::OWN)?, None)),
-        KeyScheme::Cosigners => Err(NoKey::Protocol { protocol, path }.into()),
+        KeyScheme::Threshold => Ok((key_at(protocol, key, path)?, path_of(path))),
+        KeyScheme::SingleKey => Ok((key_at(protocol, key, AddressPath::OWN)?, None)),
+        KeyScheme::Multisig => Err(NoKey::Protocol { protocol, path }.into()),
     }
 }
 

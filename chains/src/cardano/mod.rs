@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, AssetAmounts, Branch, Bytes, Network, TokenId, Txid,
     key::Protocol,
-    wallet::{OutPoint, SingleUse, Tier, Utxo},
+    wallet::{ConflictKey, OutPoint, Tier, Utxo},
 };
 use transaction::{Output, Transaction};
 
@@ -45,7 +45,7 @@ impl ChainFamily for Cardano {
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
         let chain =
             Chain::for_network(network).map_err(|_| AddressError::NotAnAddress { network })?;
-        address::spell(chain, &address::parse(network, text)?)
+        address::encode(chain, &address::parse(network, text)?)
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -70,13 +70,13 @@ impl ChainFamily for Cardano {
         1_815
     }
 
-    fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
+    fn min_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
         let network = asset.network();
         if !asset.is_native() {
             return Ok(Amount::ZERO);
         }
         let to = address::parse(network, to.as_str())?;
-        let least = plan::least_payment(&to).map_err(|_| AddressError::NotAnAddress { network })?;
+        let least = plan::min_payment(&to).map_err(|_| AddressError::NotAnAddress { network })?;
         Ok(Amount::new(least.into()))
     }
 
@@ -109,7 +109,7 @@ impl ChainFamily for Cardano {
             return Err(bad("it never expires, which only a cold wallet's transactions may"));
         }
         let takes =
-            spent.iter().map(|coin| (SingleUse::Output(coin.outpoint.clone()), coin.amount));
+            spent.iter().map(|coin| (ConflictKey::Output(coin.outpoint.clone()), coin.amount));
         Ok(DecodedTx {
             payments,
             cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,

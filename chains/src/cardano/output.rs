@@ -19,7 +19,7 @@ pub(super) fn tokens(
 
 /// The address of an output, if it is one of this network.
 pub(super) fn payee(chain: &Chain, output: &Output) -> Result<Address, TransactionError> {
-    let address = address::spell(chain, &output.to).map_err(bad)?;
+    let address = address::encode(chain, &output.to).map_err(bad)?;
     address::parse(chain.network, address.as_str()).map_err(bad)?;
     Ok(address)
 }

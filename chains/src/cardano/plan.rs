@@ -135,7 +135,7 @@ impl Planner for Cardano {
 }
 
 /// The smallest payment of coins to an address. The output of a payment of tokens gets as much in addition.
-pub(super) fn least_payment(to: &[u8]) -> Result<u64, TransactionError> {
+pub(super) fn min_payment(to: &[u8]) -> Result<u64, TransactionError> {
     let output = Output { to: to.to_vec(), coins: u32::MAX.into(), tokens: Bundle::new() };
     min_coins(&output, PER_OUTPUT_BYTE)
 }

@@ -35,8 +35,8 @@ use strongroom_domain::{
         MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
-        ActiveWallet, Balance, DerivedAddress, Funds, OutPoint, Reservation, SingleUse, Tier, Utxo,
-        UtxoSet,
+        ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
+        Utxo, UtxoSet,
     },
 };
 
@@ -100,7 +100,7 @@ fn key(protocol: Protocol) -> ActiveKey {
 }
 
 fn stranger(network: Network) -> Address {
-    if network.funds() == FundsModel::Pooled {
+    if network.funds() == FundsModel::NodeBalance {
         return stranger(network.native_asset().network());
     }
     if network.signs() == SignatureKind::Ed25519 {
@@ -122,7 +122,7 @@ impl ApprovedWithdrawal {
         let deposits =
             |count| (0..count).map(|index| AddressPath { branch: Branch::Deposit, index });
         let (key, paths, funds): (_, Vec<_>, _) = match network.funds() {
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 let paths = deposits(8).chain([CHANGE, bitcoin::CHANGE]).collect();
                 let protocol = match network.signs() {
                     SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
@@ -131,15 +131,15 @@ impl ApprovedWithdrawal {
                 };
                 (key(protocol), paths, Funds::Coins(UtxoSet::default()))
             }
-            FundsModel::Plain | FundsModel::Pooled => {
+            FundsModel::AccountWithMarker | FundsModel::NodeBalance => {
                 let paths = deposits(2).collect();
                 (key(Protocol::FrostEd25519), paths, Funds::Balance(Balance::default()))
             }
-            FundsModel::Expiring => {
+            FundsModel::AccountWithExpiry => {
                 let paths = deposits(2).collect();
                 (key(Protocol::Dkls23Secp256k1), paths, Funds::Balance(Balance::default()))
             }
-            FundsModel::Nonces => {
+            FundsModel::AccountWithNonce => {
                 let paths = deposits(1).collect();
                 (key(Protocol::Pkcs11Secp256k1), paths, Funds::Balance(Balance::default()))
             }
@@ -209,7 +209,7 @@ impl ApprovedWithdrawal {
             Funds::Balance(balance) => {
                 let sums = native(self.holding.network, PAID + CAP);
                 let from = AddressPath::OWN;
-                let has_nonces = self.holding.network.funds() == FundsModel::Nonces;
+                let has_nonces = self.holding.network.funds() == FundsModel::AccountWithNonce;
                 let account_nonce = has_nonces.then_some(account_nonce);
                 let reserved = Reservation { from, account_nonce, own_pays_fee: false, sums };
                 balance.reserved.insert(id, reserved);
@@ -257,15 +257,17 @@ impl ApprovedWithdrawal {
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
         let context = WalletContext { transfer: Some(transfer), ..self.of() };
         match self.holding.network.funds() {
-            FundsModel::Plain => return solana::tests::unsigned(&context, Some(intent)),
-            FundsModel::Expiring => return tron::tests::unsigned(&context, intent),
-            FundsModel::Pooled => return lightning::tests::unsigned(&context, intent),
-            FundsModel::Outputs | FundsModel::Nonces => {}
+            FundsModel::AccountWithMarker => {
+                return solana::tests::unsigned(&context, Some(intent));
+            }
+            FundsModel::AccountWithExpiry => return tron::tests::unsigned(&context, intent),
+            FundsModel::NodeBalance => return lightning::tests::unsigned(&context, intent),
+            FundsModel::Utxo | FundsModel::AccountWithNonce => {}
         }
         if let Ok(chain) = bitcoin::Chain::for_network(self.holding.network) {
             return self.spend(chain, intent, coins).to_bytes();
         }
-        if self.holding.network.funds() == FundsModel::Outputs {
+        if self.holding.network.funds() == FundsModel::Utxo {
             return cardano::tests::unsigned(&self.of(), coins, Some(intent));
         }
         if self.holding.network.namespace() == "starknet" {
@@ -576,7 +578,7 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
                     let decoded = family.decode(&withdrawal.of(), &changed).unwrap();
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
                     // Where transactions share nothing, each uses only itself.
-                    let is_alone = network.funds() == FundsModel::Expiring;
+                    let is_alone = network.funds() == FundsModel::AccountWithExpiry;
                     assert!(is_alone || decoded.takes.keys().eq(honest.takes.keys()), "{network}");
                 }
             }
@@ -671,7 +673,7 @@ fn a_payment_on_another_network_is_refused() {
         // Bitcoin transactions don't contain their network, so the log has other UTXOs instead.
         // Solana's name a recent block.
         let is_alike = |other: &Network| {
-            other.funds() == network.funds() && network.funds() != FundsModel::Nonces
+            other.funds() == network.funds() && network.funds() != FundsModel::AccountWithNonce
         };
         let others = Network::ALL.into_iter().filter(|other| *other != network);
         for other in others.filter(|other| !is_alike(other)) {
@@ -691,7 +693,7 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
         withdrawal.holding.addresses.insert(stranger(network), derived);
         assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
         let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
-        if network.funds() == FundsModel::Nonces {
+        if network.funds() == FundsModel::AccountWithNonce {
             let unsigned = withdrawal.payment(&nothing, &coins(), NONCE);
             withdrawal.approve();
             let attempt = withdrawal.attempt(unsigned);
@@ -754,12 +756,12 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         withdrawal.record(attempt);
         let rule = match network.funds() {
             // What the first attempt spends is only in the reservation.
-            FundsModel::Outputs if network.has_tokens() => ErrorCode::SignerIntentMismatch,
-            FundsModel::Outputs | FundsModel::Nonces => ErrorCode::SignerAttemptConsumed,
+            FundsModel::Utxo if network.has_tokens() => ErrorCode::SignerIntentMismatch,
+            FundsModel::Utxo | FundsModel::AccountWithNonce => ErrorCode::SignerAttemptConsumed,
             // The transaction is another transfer's.
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-                ErrorCode::SignerIntentMismatch
-            }
+            FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance => ErrorCode::SignerIntentMismatch,
         };
         refused(withdrawal.check(), rule);
     }
@@ -836,8 +838,9 @@ fn attempts_that_can_each_cost_their_fee_share_the_cap() {
 #[test]
 fn a_cancellation_must_return_everything() {
     // Where transactions expire, nothing cancels them.
-    let expires =
-        |network: &Network| matches!(network.funds(), FundsModel::Expiring | FundsModel::Pooled);
+    let expires = |network: &Network| {
+        matches!(network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance)
+    };
     for network in Network::ALL.into_iter().filter(|network| !expires(network)) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
@@ -846,9 +849,9 @@ fn a_cancellation_must_return_everything() {
             let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
             let key = |path| withdrawal.key_at(path);
             cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
-        } else if network.funds() == FundsModel::Outputs {
+        } else if network.funds() == FundsModel::Utxo {
             cardano::tests::unsigned(&withdrawal.of(), &coins(), None)
-        } else if network.funds() == FundsModel::Plain {
+        } else if network.funds() == FundsModel::AccountWithMarker {
             solana::tests::unsigned(&withdrawal.of(), None)
         } else if network.namespace() == "starknet" {
             starknet::tests::unsigned(&withdrawal.of(), None, NONCE)
@@ -1000,7 +1003,7 @@ pub(crate) fn sign(hash: [u8; 32]) -> [u8; 64] {
 #[test]
 fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
     let has_accounts = |network: &Network| {
-        network.signs() == SignatureKind::Ecdsa && network.funds() != FundsModel::Outputs
+        network.signs() == SignatureKind::Ecdsa && network.funds() != FundsModel::Utxo
     };
     for network in Network::ALL.into_iter().filter(has_accounts) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
@@ -1111,7 +1114,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
 }
 
 impl ApprovedWithdrawal {
-    fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<SingleUse> {
+    fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
         let family = family(self.holding.network).unwrap();
         let decoded = family.decode(&self.of(), &unsigned.to_bytes()).unwrap();
         decoded.takes.into_keys().collect()
@@ -1177,7 +1180,7 @@ fn the_cancellation_of_a_batch_must_have_change() {
     let mut withdrawal = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
     let attempt = AttemptAuthorised { attempt: 2, ..withdrawal.attempts().current.clone() };
     withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
-    let takes = [(SingleUse::Output(coin(1, 900).outpoint), sats(900))].into();
+    let takes = [(ConflictKey::Output(coin(1, 900).outpoint), sats(900))].into();
     check_leaves_change(withdrawal.attempts(), &takes, sats(899)).unwrap();
     check_leaves_change(withdrawal.attempts(), &takes, sats(900)).unwrap_err();
 }

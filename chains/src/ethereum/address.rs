@@ -9,13 +9,13 @@ pub(super) type Account = [u8; 20];
 
 /// Reads an address, and verifies its checksum if it has one. The network is only for the error.
 pub fn parse_address(network: Network, text: &str) -> Result<Address, AddressError> {
-    account(network, text).and_then(spell)
+    account(network, text).and_then(encode)
 }
 
 /// The account of a compressed secp256k1 key: the last 20 bytes of the Keccak-256 of the
 /// uncompressed point without its first byte (Yellow Paper, appendix F).
 pub fn address_of(key: &[u8; 33]) -> Result<Address, KeyError> {
-    spell(account_of(key)?).map_err(|_| KeyError)
+    encode(account_of(key)?).map_err(|_| KeyError)
 }
 
 pub(super) fn account(network: Network, text: &str) -> Result<Account, AddressError> {
@@ -25,7 +25,7 @@ pub(super) fn account(network: Network, text: &str) -> Result<Account, AddressEr
     hex::decode_to_slice(digits, &mut account).map_err(|_| refuse())?;
     let is_lower = !digits.bytes().any(|b| b.is_ascii_uppercase());
     let is_upper = !digits.bytes().any(|b| b.is_ascii_lowercase());
-    if is_lower || is_upper || spell(account)?.as_str() == text {
+    if is_lower || is_upper || encode(account)?.as_str() == text {
         Ok(account)
     } else {
         Err(AddressError::Checksum)
@@ -38,7 +38,7 @@ pub(crate) fn account_of(key: &[u8; 33]) -> Result<Account, KeyError> {
     Ok(right_aligned(&keccak256(untagged)))
 }
 
-pub(super) fn spell(account: Account) -> Result<Address, AddressError> {
+pub(super) fn encode(account: Account) -> Result<Address, AddressError> {
     with_checksum(&account, &keccak256(hex::encode(account)))
 }
 

@@ -133,9 +133,9 @@ impl SignatureWithParity {
 
     /// The texts of `r ‖ s` with each of the two parities.
     pub(crate) fn spellings(r_and_s: &[u8; 64]) -> Vec<String> {
-        let spell =
+        let encode =
             |is_odd| format!("0x{}", hex::encode(Self { r_and_s: *r_and_s, is_odd }.to_bytes()));
-        vec![spell(false), spell(true)]
+        vec![encode(false), encode(true)]
     }
 
     /// Writes `r ‖ s ‖ v`, where `v` is 27 or 28.

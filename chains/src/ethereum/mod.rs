@@ -34,7 +34,7 @@ use crate::{
 };
 use encoding::Eip1559Fields;
 use sha3::{Digest as _, Keccak256};
-use strongroom_domain::{Address, Amount, Bytes, Network, TokenId, wallet::SingleUse};
+use strongroom_domain::{Address, Amount, Bytes, Network, TokenId, wallet::ConflictKey};
 
 pub(crate) fn keccak256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
     Keccak256::digest(bytes).into()
@@ -69,7 +69,7 @@ impl ChainFamily for Ethereum {
 
     fn forms(&self, _: Network, payee: &Payee) -> Vec<Address> {
         let Payee::Account(account) = payee else { return Vec::new() };
-        address::spell(*account).into_iter().collect()
+        address::encode(*account).into_iter().collect()
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -98,7 +98,7 @@ impl ChainFamily for Ethereum {
         Ok(DecodedTx {
             payments: payment.into_iter().collect(),
             cost,
-            takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
+            takes: [(ConflictKey::Nonce(unsigned.account_nonce()), max_spent)].into(),
             sign: vec![SigningPayload::from_hash(
                 context.sender().child(),
                 unsigned.signing_hash(),
@@ -143,7 +143,7 @@ fn payment_of(
     // A cancellation sends no coins and no data, to the wallet itself.
     if fields.value == 0
         && fields.input.is_empty()
-        && context.path_of(&address::spell(fields.to).map_err(bad)?).is_some()
+        && context.path_of(&address::encode(fields.to).map_err(bad)?).is_some()
     {
         return Ok(None);
     }

@@ -143,7 +143,7 @@ impl Planner for Ethereum {
         call::selector(function).map(drop)
     }
 
-    fn is_outbid(
+    fn is_underpriced(
         &self,
         network: Network,
         unsigned: &Bytes,

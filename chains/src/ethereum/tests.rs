@@ -315,7 +315,7 @@ proptest! {
         max_fee in 0..u128::MAX / 21_000,
         priority in any::<Index>(),
     ) {
-        let to = super::address::spell(to).unwrap();
+        let to = super::address::encode(to).unwrap();
         let wanted = intent(Network::ETHEREUM_DEV, to, amount, u128::MAX);
         let capped = usize::try_from(max_fee).unwrap_or(usize::MAX - 1);
         let gas = gas(max_fee, priority.index(capped + 1) as u128);
@@ -355,7 +355,7 @@ proptest! {
         let our_signature = SignatureWithParity::parse(&signature.to_string()).unwrap();
         prop_assert_eq!(Eip1559Fields::decode_signed(&raw), Ok((ours, our_signature)));
 
-        let address = super::address::spell(to).unwrap();
+        let address = super::address::encode(to).unwrap();
         prop_assert_eq!(String::from(address), Account::from(to).to_checksum(None));
     }
 

@@ -79,9 +79,9 @@ pub fn read_transfer(data: &[u8]) -> Option<Transfer> {
     let (moved, from, to, amount) = decode(data)?;
     let from = match moved {
         MovedToken::Erc20 => None,
-        MovedToken::Erc721(_) | MovedToken::Erc1155(_) => Some(address::spell(from).ok()?),
+        MovedToken::Erc721(_) | MovedToken::Erc1155(_) => Some(address::encode(from).ok()?),
     };
-    Some(Transfer { moved, from, to: address::spell(to).ok()?, amount })
+    Some(Transfer { moved, from, to: address::encode(to).ok()?, amount })
 }
 
 /// Writes the call data. Each argument has 32 bytes (Solidity's ABI specification, "Formal Specification of the

@@ -194,7 +194,7 @@ impl UnsignedTx {
 
     /// The payee of native coins, or a token's contract.
     fn recipient(&self) -> Result<Address, DecodeError> {
-        address::spell(self.payment.to).map_err(|_| DecodeError::NoRecipient)
+        address::encode(self.payment.to).map_err(|_| DecodeError::NoRecipient)
     }
 
     /// The maximum fee in wei.

@@ -29,7 +29,7 @@ use bitcoin::secp256k1::PublicKey;
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Bytes, Network, TransferId, deposit::BlockRef,
-    key::Protocol, wallet::SingleUse,
+    key::Protocol, wallet::ConflictKey,
 };
 
 /// Lightning on Bitcoin, and on its regtest.
@@ -90,7 +90,7 @@ impl ChainFamily for Lightning {
         crate::family(bitcoin_network).map_or(0, |family| family.coin_type(bitcoin_network))
     }
 
-    fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
+    fn min_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError> {
         if node(to.as_str()).is_some() {
             return Ok(Amount::new(1));
         }
@@ -98,7 +98,7 @@ impl ChainFamily for Lightning {
         if to.as_str().contains(':') {
             return Ok(Amount::ZERO);
         }
-        crate::least_payment(asset.network(), asset, to)
+        crate::min_payment(asset.network(), asset, to)
     }
 
     fn decode(
@@ -152,7 +152,7 @@ impl ChainFamily for Lightning {
         Ok(DecodedTx {
             payments: vec![Payment { asset: network.native_asset(), to, amount }],
             cost,
-            takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
+            takes: [(ConflictKey::Receipt(receipt), max_spent)].into(),
             expires: Some(order.start_before),
             sign: vec![SigningPayload {
                 path: ed25519::path_of(context.from),

@@ -14,7 +14,7 @@ use strongroom_domain::{
 
 /// Signs like the holders or the device of a key. Devices sign with the key itself.
 fn sign(sender: Sender<'_>, Message { sign, .. }: &Message) -> [u8; 64] {
-    let path = sign.path.filter(|_| sender.key.plan.protocol.scheme() == KeyScheme::Shares);
+    let path = sign.path.filter(|_| sender.key.plan.protocol.scheme() == KeyScheme::Threshold);
     match sender.network.signs() {
         SignatureKind::Taproot => schnorr_at(path, sign.hash().unwrap()),
         SignatureKind::Ecdsa => ecdsa_at(path, sign.hash().unwrap()),

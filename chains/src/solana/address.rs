@@ -27,7 +27,7 @@ pub(super) fn decode(text: &str) -> Option<Key> {
     base58::decode(text).ok()?.try_into().ok()
 }
 
-pub fn spell(key: &Key) -> Result<Address, AddressError> {
+pub fn encode(key: &Key) -> Result<Address, AddressError> {
     Ok(base58::encode(key).parse()?)
 }
 

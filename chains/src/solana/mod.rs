@@ -15,7 +15,7 @@ pub(crate) mod tests;
 mod token;
 mod transaction;
 
-pub use address::{Key, parse, spell, token_account};
+pub use address::{Key, encode, parse, token_account};
 pub use plan::SolanaTxParams;
 pub use signed::{blockhash, opened_account_indices, receipt};
 pub use token::{asset_of, mint_of};
@@ -28,7 +28,8 @@ use crate::{
 };
 use bitcoin::base58;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol, wallet::SingleUse,
+    Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol,
+    wallet::ConflictKey,
 };
 use transaction::{Pays, Transaction};
 
@@ -46,7 +47,7 @@ impl ChainFamily for Solana {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        spell(&parse(network, text)?)
+        encode(&parse(network, text)?)
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -55,7 +56,7 @@ impl ChainFamily for Solana {
 
     fn address_of(&self, _: Network, key: &[u8]) -> Result<Address, KeyError> {
         let key: Key = key.try_into().map_err(|_length| KeyError)?;
-        spell(&ed25519::child(&key, None)?).map_err(|_| KeyError)
+        encode(&ed25519::child(&key, None)?).map_err(|_| KeyError)
     }
 
     fn address_at(
@@ -72,7 +73,7 @@ impl ChainFamily for Solana {
         501
     }
 
-    fn least_payment(&self, asset: Asset, _: &Address) -> Result<Amount, AddressError> {
+    fn min_payment(&self, asset: Asset, _: &Address) -> Result<Amount, AddressError> {
         Ok(if asset.is_native() { Amount::new(MIN_BALANCE) } else { Amount::ZERO })
     }
 
@@ -107,7 +108,7 @@ impl ChainFamily for Solana {
         let cost = transaction.cost()?;
         let max_spent = cost.checked_add(Amount::new(coins.into()));
         let max_spent = max_spent.ok_or_else(|| bad("payment and fee are above 2^128 lamports"))?;
-        let receipt = spell(&transaction.receipt()).map_err(bad)?;
+        let receipt = encode(&transaction.receipt()).map_err(bad)?;
         let sign = transaction.signers()?.into_iter().map(|signer| SigningPayload {
             path: if signer == own_key { None } else { ed25519::path_of(context.from) },
             message: unsigned.0.clone(),
@@ -116,7 +117,7 @@ impl ChainFamily for Solana {
             payments,
             cost,
             lost_if_failed: transaction.fee()?,
-            takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
+            takes: [(ConflictKey::Receipt(receipt), max_spent)].into(),
             sign: sign.collect(),
             ..DecodedTx::default()
         })
@@ -131,7 +132,7 @@ impl ChainFamily for Solana {
         let signers = message::Message::parse(unsigned.as_slice())?.signers;
         let own_keys = [own_key(sender)?, sender.ed25519_key().map_err(bad)?];
         if let Some(stranger) = signers.iter().find(|signer| !own_keys.contains(signer)) {
-            let stranger = address::spell(stranger).map_err(bad)?;
+            let stranger = address::encode(stranger).map_err(bad)?;
             return Err(bad(format!("{stranger} would have to sign, and it isn't the wallet's")));
         }
         check_count(signatures, signers.len())?;
@@ -174,6 +175,6 @@ fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, Transact
             })?
         }
     };
-    let to = spell(&pays.to).map_err(bad)?;
+    let to = encode(&pays.to).map_err(bad)?;
     Ok(Payment { asset, to, amount: Amount::new(pays.amount.into()) })
 }

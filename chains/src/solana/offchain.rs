@@ -20,7 +20,7 @@ impl MessageScheme for Solana {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let key = sender.ed25519_key().map_err(bad)?;
         let sign = SigningPayload { path: path_of(sender.from), message: encode(&key, text) };
-        let address = address::spell(&key).map_err(bad)?;
+        let address = address::encode(&key).map_err(bad)?;
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 

@@ -37,7 +37,7 @@ pub fn opened_account_indices(raw: &[u8]) -> Result<Vec<usize>, TransactionError
 pub fn receipt(raw: &[u8]) -> Option<Address> {
     let (_, message) = split(raw)?;
     let Message { calls, .. } = Message::parse(message).ok()?;
-    address::spell(calls.get(RECEIPT_CALL)?.accounts.first()?).ok()
+    address::encode(calls.get(RECEIPT_CALL)?.accounts.first()?).ok()
 }
 
 /// The blockhash that a signed transaction names, in base58.

@@ -86,7 +86,7 @@ pub fn verify_proof(
 ) -> Result<(), SpendProofError> {
     let protocol = active.plan.protocol;
     let actual = signatures.len();
-    if protocol.scheme() != KeyScheme::Cosigners {
+    if protocol.scheme() != KeyScheme::Multisig {
         let [signature] = signatures else {
             return Err(SpendProofError::Count { wanted: 1, actual });
         };

@@ -65,7 +65,7 @@ pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
     }
     let is_lower = !digits.bytes().any(|byte| byte.is_ascii_uppercase());
     let is_upper = !digits.bytes().any(|byte| byte.is_ascii_lowercase());
-    if is_lower || is_upper || spell(&address)?.as_str().ends_with(&padded) {
+    if is_lower || is_upper || encode(&address)?.as_str().ends_with(&padded) {
         Ok(address)
     } else {
         Err(AddressError::Checksum)
@@ -73,7 +73,7 @@ pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
 }
 
 /// Writes an address with its checksum: a letter is in upper case if the same digit of the address's hash is 8 or more.
-pub fn spell(address: &Word) -> Result<Address, AddressError> {
+pub fn encode(address: &Word) -> Result<Address, AddressError> {
     let significant: Vec<u8> = address.iter().copied().skip_while(|byte| *byte == 0).collect();
     with_checksum(address, &keccak(&significant))
 }

@@ -5,8 +5,8 @@
 use super::{
     Starknet, account,
     address::{Account, Chain, parse},
+    encode,
     hash::{Word, keccak, number, poseidon, word},
-    spell,
 };
 use crate::{
     Message, MessageScheme, Sender, SigningPayload, TransactionError,
@@ -23,7 +23,7 @@ impl MessageScheme for Starknet {
         let account = account(sender)?;
         let hash = hash(&account.chain, &account.address, text);
         let sign = SigningPayload::from_hash(sender.child(), hash);
-        let address = spell(&account.address).map_err(bad)?;
+        let address = encode(&account.address).map_err(bad)?;
         Ok(Message { address, exported_text: typed_data(sender.network, text).to_string(), sign })
     }
 

@@ -15,7 +15,7 @@ pub(crate) mod tests;
 mod token;
 mod transaction;
 
-pub use address::{parse, spell};
+pub use address::{encode, parse};
 pub use hash::{Word, keccak};
 pub use plan::StarknetTxParams;
 pub use signed::{AccountDeployment, Submission, felt, submission, trial};
@@ -28,7 +28,7 @@ use crate::{
     family::{bad, check_count},
 };
 use address::Account;
-use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::SingleUse};
+use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::ConflictKey};
 use transaction::{Pays, Transaction};
 
 /// Starknet and its test networks.
@@ -46,7 +46,7 @@ impl ChainFamily for Starknet {
         if contract(network.native_asset(), &Tokens::default()) == Some(address) {
             return Err(AddressError::TokenContract);
         }
-        spell(&address)
+        encode(&address)
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -54,7 +54,7 @@ impl ChainFamily for Starknet {
     }
 
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError> {
-        spell(&Account::from_public_key(network, key)?.address).map_err(|_| KeyError)
+        encode(&Account::from_public_key(network, key)?.address).map_err(|_| KeyError)
     }
 
     fn coin_type(&self, _: Network) -> u32 {
@@ -79,13 +79,13 @@ impl ChainFamily for Starknet {
             if asset.is_native() {
                 strk_spent = strk_spent.checked_add(amount).ok_or_else(too_much)?;
             }
-            payments.push(Payment { asset, to: spell(&to).map_err(bad)?, amount });
+            payments.push(Payment { asset, to: encode(&to).map_err(bad)?, amount });
         }
         let sign = |hash| SigningPayload::from_hash(context.sender().child(), hash);
         Ok(DecodedTx {
             payments,
             cost,
-            takes: [(SingleUse::Nonce(transaction.ledger_nonce()), strk_spent)].into(),
+            takes: [(ConflictKey::Nonce(transaction.ledger_nonce()), strk_spent)].into(),
             sign: transaction.messages(&account).into_iter().map(sign).collect(),
             id: Some(hex::encode(transaction.hash(&account)).into()),
             ..DecodedTx::default()

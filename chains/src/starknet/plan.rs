@@ -98,7 +98,12 @@ impl Planner for Starknet {
         offer.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
     }
 
-    fn is_outbid(&self, _: Network, unsigned: &Bytes, quote: &crate::TxParams) -> Option<bool> {
+    fn is_underpriced(
+        &self,
+        _: Network,
+        unsigned: &Bytes,
+        quote: &crate::TxParams,
+    ) -> Option<bool> {
         let quote: StarknetTxParams = quote.read().ok()?;
         let offered = transaction::bounds(unsigned.as_slice())?;
         let block_prices = [quote.l1_gas, quote.l2_gas, quote.l1_data_gas];

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, ErrorCode, Intent, Network, Tokens, Txid,
-    transfer::ReturnPurpose, wallet::SingleUse,
+    transfer::ReturnPurpose, wallet::ConflictKey,
 };
 
 const CLIENT: AddressPath = AddressPath::deposit(1);
@@ -89,7 +89,7 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
     let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let sender = withdrawal.of().sender();
     let account = account(sender).unwrap();
-    assert_eq!(super::spell(&account.address), Ok(vectors.own.clone()));
+    assert_eq!(super::encode(&account.address), Ok(vectors.own.clone()));
     for (vector, transaction) in vectors.ours.iter().zip(made(&vectors)) {
         let Vector { name, unsigned, id, calldata, signature } = vector;
         assert_eq!(transaction.encode(&account), unsigned.0, "{name}");
@@ -128,7 +128,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     // Both count towards the cap. The ledger has one nonce for all of them.
     let later = Starknet.decode(&withdrawal.of(), &vectors.ours[0].unsigned).unwrap();
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
-    assert!(decoded.takes.keys().eq([&SingleUse::Nonce(0)]));
+    assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
     let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), 0);
     refused(withdrawal.judge(first), ErrorCode::SignerIntentMismatch);
 }
@@ -209,7 +209,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
         for (cap, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
             let planned = next(returns, cap).unwrap();
             let decoded = Starknet.decode(&withdrawal.of(), &planned.unsigned).unwrap();
-            assert!(decoded.takes.keys().eq([&SingleUse::Nonce(NONCE)]));
+            assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(NONCE)]));
             assert_eq!(decoded.payments.len(), usize::from(returns.is_none()));
             assert_eq!(decoded.cost, planned.fee);
             let [_, l2_gas, _] = super::transaction::bounds(planned.unsigned.as_slice()).unwrap();
@@ -219,9 +219,9 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     }
     let quote = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..quote });
     let current = &withdrawal.attempts().current.unsigned;
-    for (price, is_outbid) in [(40, false), (41, true)] {
-        let result = Starknet.is_outbid(Network::STARKNET, current, &quote(price));
-        assert_eq!(result, Some(is_outbid));
+    for (price, is_underpriced) in [(40, false), (41, true)] {
+        let result = Starknet.is_underpriced(Network::STARKNET, current, &quote(price));
+        assert_eq!(result, Some(is_underpriced));
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
     if contract == STRK.to_bytes_be() {
         return refuse(id.to_string(), "another contract, because wallets have STRK without a row");
     }
-    Ok(id.clone().with_contract(address::spell(&contract)?))
+    Ok(id.clone().with_contract(address::encode(&contract)?))
 }
 
 /// The contract of an asset. `None` if the policy doesn't have it as a token of Starknet.

@@ -34,6 +34,6 @@ pub(super) fn write(account: &Account) -> Vec<u8> {
     [&[PREFIX][..], account].concat()
 }
 
-pub fn spell(account: &Account) -> Result<Address, AddressError> {
+pub fn encode(account: &Account) -> Result<Address, AddressError> {
     Ok(base58::encode_check(&write(account)).parse()?)
 }

@@ -13,7 +13,7 @@ impl MessageScheme for Tron {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let account = account_of(&sender.point()?).map_err(bad)?;
         let sign = SigningPayload::from_hash(sender.child(), hash(text));
-        let address = address::spell(&account).map_err(bad)?;
+        let address = address::encode(&account).map_err(bad)?;
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
@@ -24,7 +24,7 @@ impl MessageScheme for Tron {
     fn is_signed(&self, _: Network, address: &Address, text: &str, signature: &str) -> bool {
         let signature = SignatureWithParity::parse(signature);
         let key = signature.and_then(|signature| signer_of(&hash(text), &signature));
-        key.and_then(|key| address::spell(&account_of(&key).ok()?).ok()).as_ref() == Some(address)
+        key.and_then(|key| address::encode(&account_of(&key).ok()?).ok()).as_ref() == Some(address)
     }
 
     fn message_standard(&self) -> &'static str {

@@ -12,7 +12,7 @@ mod token;
 mod transaction;
 mod wire;
 
-pub use address::{Account, parse, spell};
+pub use address::{Account, encode, parse};
 pub use plan::TronTxParams;
 pub use token::{TokenMovement, asset_of, contract, moves};
 pub use transaction::expires_ms;
@@ -22,7 +22,7 @@ use crate::{
     SigningPayload, TransactionError, WalletContext, ethereum::account_of, family::bad,
 };
 use strongroom_domain::{
-    Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, wallet::SingleUse,
+    Address, Amount, Bytes, Network, Timestamp, TokenId, Txid, wallet::ConflictKey,
 };
 use transaction::Transaction;
 
@@ -36,7 +36,7 @@ impl ChainFamily for Tron {
     }
 
     fn parse_address(&self, network: Network, text: &str) -> Result<Address, AddressError> {
-        spell(&parse(network, text)?)
+        encode(&parse(network, text)?)
     }
 
     fn payee(&self, network: Network, address: &Address) -> Option<Payee> {
@@ -45,7 +45,7 @@ impl ChainFamily for Tron {
 
     fn forms(&self, _: Network, payee: &Payee) -> Vec<Address> {
         let Payee::Account(account) = payee else { return Vec::new() };
-        spell(account).into_iter().collect()
+        encode(account).into_iter().collect()
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -54,7 +54,7 @@ impl ChainFamily for Tron {
 
     fn address_of(&self, _: Network, key: &[u8]) -> Result<Address, KeyError> {
         let account = account_of(key.try_into().map_err(|_length| KeyError)?)?;
-        spell(&account).map_err(|_| KeyError)
+        encode(&account).map_err(|_| KeyError)
     }
 
     fn coin_type(&self, _: Network) -> u32 {
@@ -81,7 +81,8 @@ impl ChainFamily for Tron {
             Some(call) => asset_of(context.tokens, network, &call.contract)
                 .ok_or_else(|| bad("the policy admits no token with this contract"))?,
         };
-        let payment = Payment { asset, to: spell(&parsed.to).map_err(bad)?, amount: parsed.amount };
+        let payment =
+            Payment { asset, to: encode(&parsed.to).map_err(bad)?, amount: parsed.amount };
         let cost = parsed.cost();
         let id = transaction::id(unsigned.as_slice());
         let trx_paid = if asset.is_native() { parsed.amount } else { Amount::ZERO };
@@ -94,7 +95,7 @@ impl ChainFamily for Tron {
             // A payment of TRX that would fail gets into no block.
             lost_if_failed: if asset.is_native() { Amount::ZERO } else { cost },
             // No two attempts share an output or a number, so each is counted by its own id.
-            takes: [(SingleUse::Transaction(txid.clone()), trx_spent)].into(),
+            takes: [(ConflictKey::Transaction(txid.clone()), trx_spent)].into(),
             expires: Some(Timestamp::from_micros(parsed.expires_ms.saturating_mul(1_000))),
             sign: vec![SigningPayload::from_hash(context.sender().child(), id)],
             id: Some(txid),

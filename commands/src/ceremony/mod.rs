@@ -39,7 +39,7 @@ impl Job for Ceremonies {
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = KeyId;
     /// The tries of the current change of shares.
-    type Memory = change::ChangeRetries;
+    type Scratch = change::ChangeRetries;
 
     fn items(&self) -> Vec<KeyId> {
         self.bus.read(|state| {

@@ -26,12 +26,12 @@ pub fn step(key: &Key) -> Step {
     let Key::Ceremony(ceremony) = key else { return Step::Over };
     let holders = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
-        KeyScheme::Whole => {
+        KeyScheme::SingleKey => {
             // The first signer generates the key. Then the others confirm their copies one by one.
             let next = holders.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.map_or(Step::Over, |signer| Step::Alone(*signer))
         }
-        KeyScheme::Shares | KeyScheme::Cosigners => Step::Rounds(holders.clone()),
+        KeyScheme::Threshold | KeyScheme::Multisig => Step::Rounds(holders.clone()),
     }
 }
 

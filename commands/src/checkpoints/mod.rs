@@ -130,7 +130,7 @@ impl Checkpoints {
     /// of witnesses that any two checkpoints must have in common, so that two histories of the log can't both have
     /// enough cosignatures unless so many witnesses cheat. `State::overlap` returns it for a key, and without a key
     /// it is 1. If needed, a round begins at once, which all waiting callers share.
-    pub async fn wait_until_covered(
+    pub async fn wait_until_witnessed(
         &self,
         position: u64,
         common_witnesses: u16,
@@ -156,14 +156,18 @@ impl Checkpoints {
     }
 
     /// Waits until signers would use the key for an order that depends on the entry.
-    pub(crate) async fn cover_for(&self, key: KeyId, position: u64) -> Result<(), NotWitnessed> {
-        self.wait_until_covered(position, self.0.bus.read(|state| state.overlap(key))).await
+    pub(crate) async fn wait_for_witnesses(
+        &self,
+        key: KeyId,
+        position: u64,
+    ) -> Result<(), NotWitnessed> {
+        self.wait_until_witnessed(position, self.0.bus.read(|state| state.overlap(key))).await
     }
 
-    /// Like [`Self::cover_for`], for the log's last entry. Returns its position.
+    /// Like [`Self::wait_for_witnesses`], for the log's last entry. Returns its position.
     pub(crate) async fn cover_log_for(&self, key: KeyId) -> Result<u64, NotWitnessed> {
         let position = self.0.bus.log().head().position.get();
-        self.cover_for(key, position).await.map(|()| position)
+        self.wait_for_witnesses(key, position).await.map(|()| position)
     }
 
     /// Waits until a checkpoint on disk covers this entry, so that outsiders can be told. The

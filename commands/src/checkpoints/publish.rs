@@ -58,7 +58,7 @@ impl Job for Publisher {
     const NAME: &'static str = "checkpoints";
     type Item = Item;
     /// When the last round began.
-    type Memory = Option<Instant>;
+    type Scratch = Option<Instant>;
 
     fn items(&self) -> Vec<Item> {
         vec![Item::Round, Item::Keep]

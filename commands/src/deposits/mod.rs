@@ -104,7 +104,7 @@ impl Job for Blocks {
     /// Enough for a batch of blocks from a slow node, whose client limits the time of each call.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Network;
-    type Memory = Option<ChainMemory>;
+    type Scratch = Option<ChainMemory>;
 
     fn items(&self) -> Vec<Network> {
         self.nodes.networks()

@@ -38,7 +38,7 @@ impl Job for Proofs {
     /// Enough for a session in which signers answer each round at the last moment.
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = KeyId;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<KeyId> {
         self.bus.read(|state| {
@@ -85,7 +85,7 @@ impl Proofs {
         let log = self.bus.read(|state| state.charter.in_force().map(|charter| charter.log));
         let log = log.map_err(wait)?;
         let text = statement::spend_proof(log, key, active.epoch, active.proven_as());
-        if active.plan.protocol.scheme() == KeyScheme::Cosigners {
+        if active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.prove_by_cosigners(active, &text).await;
         }
         let epoch = active.epoch;
@@ -112,7 +112,7 @@ impl Proofs {
     ) -> Result<String, Stop> {
         let form = messages(sender.network).map_err(wait)?;
         let message = form.message(sender, text).map_err(wait)?;
-        if sender.key.plan.protocol.scheme() == KeyScheme::Cosigners {
+        if sender.key.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.cosign_message(sender, work, text).await;
         }
         let assembled = |signature: Bytes| -> Result<String, Stop> {
@@ -146,7 +146,7 @@ impl Proofs {
             ))
         })?;
         let at_least = self.checkpoints.cover_log_for(key).await.map_err(wait)?;
-        let signature = if active.plan.protocol.scheme() == KeyScheme::Shares {
+        let signature = if active.plan.protocol.scheme() == KeyScheme::Threshold {
             let payloads = vec![payload];
             let session =
                 SigningSession { work, key: active, signers: &signers, payloads, at_least };

@@ -200,7 +200,7 @@ impl Job for Reconciliation {
     /// The read model is counted up to 20 times, and each time can take a minute.
     const STEP_TIMEOUT: Duration = Duration::from_hours(1);
     type Item = Item;
-    type Memory = ReconciliationScratch;
+    type Scratch = ReconciliationScratch;
 
     fn items(&self) -> Vec<Item> {
         self.last.times().into_keys().chain(self.open_differences()).collect()

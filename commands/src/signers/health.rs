@@ -42,7 +42,7 @@ impl fmt::Display for Item {
 impl Job for SignerHealth {
     const NAME: &'static str = "signers";
     type Item = Item;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<Item> {
         let signers = self.0.0.peers.keys().copied().chain(self.0.offline());

@@ -30,7 +30,7 @@ fn suits_batch(state: &State, id: TransferId, quote: &TxParams) -> Option<bool> 
     let holding = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&holding.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
-    let min_amount = planner.least_payment(intent.asset, &intent.destination).ok()?;
+    let min_amount = planner.min_payment(intent.asset, &intent.destination).ok()?;
     Some(intent.fee_cap >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
 }
 

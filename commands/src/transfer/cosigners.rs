@@ -110,13 +110,13 @@ impl StoredAttempt {
         let Transfer::Signing(attempts) = transfer else { return Ok(transfer.not_now()?) };
         let key = lookup::key(state, attempts.current.key)?.active()?.clone();
         match key.plan.protocol.scheme() {
-            KeyScheme::Cosigners => Ok(Self {
+            KeyScheme::Multisig => Ok(Self {
                 network: attempts.request.intent.network(),
                 key,
                 current: attempts.current.clone(),
                 partials: attempts.partials.clone(),
             }),
-            KeyScheme::Shares | KeyScheme::Whole => {
+            KeyScheme::Threshold | KeyScheme::SingleKey => {
                 let reason = "it pays from no multisig wallet, so only signers sign it";
                 refuse(ErrorCode::TransferState, reason)
             }
@@ -277,7 +277,7 @@ impl Transfers {
         // it.
         let position = memory.signing.position;
         let key = attempts.current.key;
-        self.checkpoints.cover_for(key, position).await?;
+        self.checkpoints.wait_for_witnesses(key, position).await?;
         let is_first_try = memory.signing.failures == 0;
         memory.signing.failures = memory.signing.failures.saturating_add(1);
         let mut candidates = self.signers_to_ask(attempts, &attempt, trusted);

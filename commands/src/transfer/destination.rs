@@ -6,7 +6,7 @@ use super::{call::lacks_grant, plan::build_first_attempt};
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
 use std::time::Duration;
 use strongroom_chains::{
-    Estimate, Payer, Payment, PlanError, WalletContext, family, key_address, least_payment,
+    Estimate, Payer, Payment, PlanError, WalletContext, family, key_address, min_payment,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, PersonId, Refusal,
@@ -134,7 +134,7 @@ fn with_highest_cap(
     let mut fee_cap = limits.min()?;
     if intent.includes_fee {
         // Enough must arrive even if the network takes the whole cap.
-        let least = least_payment(intent.network, intent.asset, &intent.destination).ok()?;
+        let least = min_payment(intent.network, intent.asset, &intent.destination).ok()?;
         fee_cap = fee_cap.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
     }
     let requested = Requested {

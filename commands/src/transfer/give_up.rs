@@ -116,7 +116,7 @@ impl Transfers {
     ) -> Result<Vec<Result<Abstention, Missing>>, StepError> {
         // Signers abstain only if witnesses have cosigned the log that they go by.
         let position = self.bus.log().head().position.get();
-        self.checkpoints.wait_until_covered(position, 1).await?;
+        self.checkpoints.wait_until_witnessed(position, 1).await?;
         let asking = attempts.named.iter().map(|signer| self.abstention(id, *signer, position));
         Ok(join_all(asking).await)
     }

@@ -115,7 +115,7 @@ impl Job for Transfers {
     /// Threshold ECDSA takes four rounds, and a slow signer may need 30 s for each.
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = TransferId;
-    type Memory = TransferScratch;
+    type Scratch = TransferScratch;
 
     fn items(&self) -> Vec<TransferId> {
         self.open_transfers(|transfer| {

@@ -28,7 +28,7 @@ use strongroom_domain::{
 };
 
 const fn is_multisig(key: &ActiveKey) -> bool {
-    matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners)
+    matches!(key.plan.protocol.scheme(), KeyScheme::Multisig)
 }
 
 /// Whether the job `moves` would ask for the same move of a token again if this one failed. It doesn't if the node says

@@ -64,7 +64,7 @@ impl Transfers {
             OnChain::InMempool { tip } => {
                 let is_child = matches!(attempts.returns, Some(ReturnPurpose::Child { .. }));
                 let is_stuck = !is_child && self.is_stuck(tip, watching);
-                if is_stuck && self.is_outbid(attempts).await? {
+                if is_stuck && self.is_underpriced(attempts).await? {
                     return self.replace(id, attempts, returns).await;
                 }
                 self.wait_in_mempool(attempts).await
@@ -86,7 +86,7 @@ impl Transfers {
         let repeated = watching.rejected_again(attempts, rejection);
         let pays_too_little =
             repeated.as_ref().is_some_and(|last| last.reason == RejectionReason::FeeTooLow);
-        Ok(if pays_too_little && self.is_outbid(attempts).await? { None } else { repeated })
+        Ok(if pays_too_little && self.is_underpriced(attempts).await? { None } else { repeated })
     }
 
     async fn wait_in_mempool(&self, attempts: &Attempts) -> Result<Next, StepError> {
@@ -258,7 +258,7 @@ impl Transfers {
         key: &ActiveKey,
         holders: &[SignerId],
     ) -> Option<Vec<SignerId>> {
-        if matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners) {
+        if matches!(key.plan.protocol.scheme(), KeyScheme::Multisig) {
             return Some(self.signers.admitted(holders));
         }
         let threshold = usize::from(key.plan.threshold);
@@ -300,11 +300,11 @@ impl Transfers {
     }
 
     /// Whether the current fees are higher than the current attempt's.
-    async fn is_outbid(&self, attempts: &Attempts) -> Result<bool, StepError> {
+    async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let family = planner(network)?;
         let quote = self.nodes.quote(network).await?;
-        Ok(family.is_outbid(network, &attempts.current.unsigned, &quote).unwrap_or(false))
+        Ok(family.is_underpriced(network, &attempts.current.unsigned, &quote).unwrap_or(false))
     }
 }
 

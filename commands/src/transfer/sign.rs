@@ -94,7 +94,7 @@ impl Transfers {
                 Ok(loaded) => loaded,
                 Err(refusal) => return Ok(wait_for_key(&refusal)),
             };
-        if matches!(key.plan.protocol.scheme(), KeyScheme::Cosigners) {
+        if matches!(key.plan.protocol.scheme(), KeyScheme::Multisig) {
             return self.sign_multisig(id, attempts, memory).await;
         }
         let unusable_keys = self.signers.unusable_keys();
@@ -113,7 +113,7 @@ impl Transfers {
             check(&TransferContext { attempts, ..context }, now)
         })?;
         let signing = &mut memory.signing;
-        self.checkpoints.cover_for(attempts.current.key, signing.position).await?;
+        self.checkpoints.wait_for_witnesses(attempts.current.key, signing.position).await?;
         // A freeze may have come meanwhile, and signers may not have its entry yet.
         if let Some(wait) = self.frozen(&attempts.request, attempts.returns) {
             return Ok(Next::Wait(wait));
@@ -169,7 +169,7 @@ impl Transfers {
             let reason = format!("no transaction is signed with a {} key", protocol.name());
             return Err(SignError::Failed(reason));
         }
-        if key.plan.protocol.scheme() == KeyScheme::Shares {
+        if key.plan.protocol.scheme() == KeyScheme::Threshold {
             let signatures = session.run(&self.signers).await;
             let signatures = signatures.map_err(|error| session_error(signers, error))?;
             return assemble(attempts, key, &signatures)

@@ -9,7 +9,7 @@ use strongroom_chains::{Sender, SignedTx, TransferContext, family};
 use strongroom_domain::{
     Command, Refusal, Spends, TransferId,
     transfer::{AttemptFound, Attempts},
-    wallet::SingleUse,
+    wallet::ConflictKey,
 };
 
 impl Transfers {
@@ -27,7 +27,7 @@ impl Transfers {
         // doesn't know.
         let single_use = self.bus.read(|state| {
             Ok::<_, Refusal>(match holding(state, wallet)?.funds.spends(id)? {
-                Spends::Utxos(coins) => coins.into_iter().next().map(SingleUse::Output),
+                Spends::Utxos(coins) => coins.into_iter().next().map(ConflictKey::Output),
                 Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,
             })

@@ -109,7 +109,7 @@ pub trait BusExt {
     ) -> (KeyId, ProposalId) {
         let key = KeyId(Uuid::now_v7());
         let proposal = ProposalId(Uuid::now_v7());
-        let spare = usize::from(protocol.scheme() == KeyScheme::Cosigners);
+        let spare = usize::from(protocol.scheme() == KeyScheme::Multisig);
         let threshold = u16::try_from(participants.len() - spare).unwrap();
         let plan = CeremonyPlan { key, protocol, threshold, participants };
         let cosigners = Vec::new();
@@ -211,7 +211,7 @@ pub trait BusExt {
 
     /// Credits one deposit per amount, in the transactions [`txid`] 1, 2 and so on.
     async fn fund(&self, wallet: &TestWallet, amounts: &[u128]) {
-        let output = if wallet.network.funds() == FundsModel::Outputs { ":0" } else { "" };
+        let output = if wallet.network.funds() == FundsModel::Utxo { ":0" } else { "" };
         for (number, amount) in (1..).zip(amounts) {
             self.credit(wallet.deposit(format!("{}{output}", txid(number)), *amount)).await;
         }

@@ -33,9 +33,9 @@ pub fn simulated_signers() -> Vec<Enrolment> {
 /// The [`simulated_signers`] that hold a key of this protocol.
 pub fn participants(protocol: Protocol) -> Vec<SignerId> {
     match protocol.scheme() {
-        KeyScheme::Shares => vec![signer(1), signer(2)],
-        KeyScheme::Whole => vec![signer(1)],
-        KeyScheme::Cosigners => panic!("a multisig key needs real signers"),
+        KeyScheme::Threshold => vec![signer(1), signer(2)],
+        KeyScheme::SingleKey => vec![signer(1)],
+        KeyScheme::Multisig => panic!("a multisig key needs real signers"),
     }
 }
 

@@ -155,7 +155,7 @@ impl Job for AlarmBoard {
     const NAME: &'static str = "alarms";
     type Item = &'static str;
     /// The alarms that this process has announced.
-    type Memory = Alarms;
+    type Scratch = Alarms;
 
     /// The job has a single item, because each step compares all alarms.
     fn items(&self) -> Vec<&'static str> {
@@ -209,7 +209,7 @@ mod tests {
     impl Job for Blocked {
         const NAME: &'static str = "blocked";
         type Item = u8;
-        type Memory = ();
+        type Scratch = ();
 
         fn items(&self) -> Vec<u8> {
             vec![7]

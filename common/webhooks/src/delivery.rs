@@ -72,7 +72,7 @@ impl Job for Deliveries {
     /// Longer than any receiver may take, see [`Endpoint`].
     const STEP_TIMEOUT: Duration = Duration::from_mins(3);
     type Item = Queue;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<Queue> {
         let queues = self.webhooks.outbox().queues();

@@ -34,7 +34,7 @@
 //! impl Job for Greetings {
 //!     const NAME: &'static str = "greetings";
 //!     type Item = String;
-//!     type Memory = ();
+//!     type Scratch = ();
 //!
 //!     fn items(&self) -> Vec<String> {
 //!         vec!["Ada".to_owned()]
@@ -111,7 +111,7 @@ pub trait Job: Send + Sync + 'static {
     /// A transfer, a key, a network.
     type Item: Clone + Ord + Display + Send + Sync + 'static;
     /// Data that is kept in memory between an item's steps. Losing it must do no harm.
-    type Memory: Default + Send + 'static;
+    type Scratch: Default + Send + 'static;
 
     /// Returns every item that may have something to do. Called at the start and every minute.
     fn items(&self) -> Vec<Self::Item>;
@@ -129,7 +129,7 @@ pub trait Job: Send + Sync + 'static {
     fn step(
         &self,
         item: &Self::Item,
-        memory: &mut Self::Memory,
+        memory: &mut Self::Scratch,
     ) -> impl Future<Output = Result<Next, StepError>> + Send;
 }
 
@@ -509,7 +509,7 @@ async fn woken<J: Job>(
 
 struct FinishedStep<J: Job> {
     item: J::Item,
-    memory: J::Memory,
+    memory: J::Scratch,
     result: Result<Next, StepError>,
 }
 
@@ -518,7 +518,7 @@ async fn run_step<J: Job>(
     log: Arc<dyn Log>,
     semaphore: Arc<Semaphore>,
     item: J::Item,
-    mut memory: J::Memory,
+    mut memory: J::Scratch,
 ) -> FinishedStep<J> {
     let _permit = semaphore.acquire_owned().await;
     let step = AssertUnwindSafe(Box::pin(job.step(&item, &mut memory))).catch_unwind();
@@ -531,12 +531,12 @@ async fn run_step<J: Job>(
     // is there, as after a crash.
     log.durable().await;
     // The step may have changed only a part of its memory.
-    FinishedStep { item, memory: J::Memory::default(), result: Err(interrupted) }
+    FinishedStep { item, memory: J::Scratch::default(), result: Err(interrupted) }
 }
 
 /// The items that a job is working on, and when the next step of each is due. In memory only.
 struct Schedule<J: Job> {
-    items: BTreeMap<J::Item, Scheduled<J::Memory>>,
+    items: BTreeMap<J::Item, Scheduled<J::Scratch>>,
     due: BTreeSet<(Instant, J::Item)>,
     /// By dependency, so that one that hangs doesn't stop the items of others.
     semaphores: BTreeMap<String, Arc<Semaphore>>,
@@ -583,7 +583,7 @@ impl<J: Job> Schedule<J> {
         for item in items {
             self.items.entry(item.clone()).or_insert_with(|| {
                 self.due.insert((now, item));
-                let memory = J::Memory::default();
+                let memory = J::Scratch::default();
                 Scheduled {
                     memory,
                     due: Some(now),
@@ -620,7 +620,7 @@ impl<J: Job> Schedule<J> {
     }
 
     /// Takes the next item that is due, to run a step. An item whose wait isn't over by the system clock goes back.
-    fn take_due(&mut self, log: &dyn Log) -> Option<(J::Item, J::Memory)> {
+    fn take_due(&mut self, log: &dyn Log) -> Option<(J::Item, J::Scratch)> {
         loop {
             let now = Instant::now();
             let (_, item) = self.due.first().filter(|(due, _)| *due <= now)?.clone();

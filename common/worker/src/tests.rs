@@ -43,7 +43,7 @@ struct Scripted<F> {
 impl<F: Fn(u32, u32) -> Result<Next, StepError> + Send + Sync + 'static> Job for Scripted<F> {
     const NAME: &'static str = "scripted";
     type Item = u32;
-    type Memory = u32;
+    type Scratch = u32;
 
     fn items(&self) -> Vec<u32> {
         (0..self.items).collect()
@@ -176,7 +176,7 @@ impl Job for Hanging {
     const NAME: &'static str = "hanging";
     const CONCURRENCY: usize = 4;
     type Item = u32;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<u32> {
         (0..1000).collect()

@@ -43,7 +43,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
         let reason = format!("client {client} has {MAX_ACCOUNTS} accounts, and can't have more");
         return ErrorCode::CountLimit.refuse(reason);
     }
-    state.ask_account(id, account::Command::Open { client, asset })
+    state.decide_account(id, account::Command::Open { client, asset })
 }
 
 /// Checks that money which was withheld from a client goes where compliance officers said.
@@ -65,7 +65,7 @@ pub(super) fn request_name(
     requested: NameRequested,
 ) -> DecisionResult {
     state.charter.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
-    state.ask_account(id, account::Command::RequestName(requested))
+    state.decide_account(id, account::Command::RequestName(requested))
 }
 
 /// Refuses tokens that the policy doesn't admit.

@@ -4,7 +4,7 @@
 //! each other. The members never change. They get out only together, if every signer has promised never to sign the
 //! batch's payment.
 
-use super::{DecisionResult, Events, ask, freeze, holds, payment, signers};
+use super::{DecisionResult, Events, decide_on, freeze, holds, payment, signers};
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Refusal, State,
     Stream, Timestamp, TransferId, cancellation,
@@ -43,7 +43,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let reason = if !holding.network.funds().has_utxos() {
         "its network has no UTXOs"
     } else if holding.tier == Tier::Cold
-        || key.plan.protocol.scheme() == KeyScheme::Cosigners
+        || key.plan.protocol.scheme() == KeyScheme::Multisig
         || key.holders.values().any(is_offline)
     {
         "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
@@ -147,10 +147,11 @@ pub(super) fn authorise(
     let joined = members.iter().map(join).collect::<DecisionResult>()?;
     // Every attempt of the batch spends the same UTXOs, so at most one takes effect.
     let reserve = wallet::Command::ReserveCoins(UtxosReserved { transfer: id, outpoints });
-    let reserved = state.ask_wallet(intent.wallet, reserve)?;
+    let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let copies = copy_to_members(state, &members, &attempt.clone().into())?;
     let batch = Transfer::Approved(request.into());
-    let authorised = ask(Stream::Transfer(id), &batch, transfer::Command::Authorise(attempt))?;
+    let authorised =
+        decide_on(Stream::Transfer(id), &batch, transfer::Command::Authorise(attempt))?;
     Ok(event_of(id, formed.clone()).and(reserved).and(authorised).and(joined).and(copies))
 }
 

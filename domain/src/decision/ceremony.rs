@@ -32,7 +32,7 @@ pub(super) fn request(
     check_programs(state, &plan.participants)?;
     tiers::check_participants(charter, plan.protocol, &plan.participants)?;
     tiers::check_witnesses(charter, &plan, cosigners.len())?;
-    let requested = state.ask_key(plan.key, key::Command::Request { request, maker })?;
+    let requested = state.decide_key(plan.key, key::Command::Request { request, maker })?;
     check_derived_keys(state, &plan)?;
     // The quorum approves the cosigners' keys too, so its approval holds for no others.
     let subject = Subject::from(KeyCeremony { plan, cosigners });
@@ -44,7 +44,7 @@ pub(super) fn request(
 /// wallets would have the same addresses, so the funds of the cold one could be spent by the rules of a
 /// hot one.
 fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal> {
-    let is_multisig = |other: &CeremonyPlan| other.protocol.scheme() == KeyScheme::Cosigners;
+    let is_multisig = |other: &CeremonyPlan| other.protocol.scheme() == KeyScheme::Multisig;
     let mut others = state.keys.values().filter_map(Key::plan);
     let conflicting =
         others.find(|other| is_multisig(other) && other.key.account() == plan.key.account());
@@ -62,7 +62,7 @@ fn check_derived_keys(state: &State, plan: &CeremonyPlan) -> Result<(), Refusal>
 
 pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished) -> DecisionResult {
     check_trusted(state, [&published.signer])?;
-    state.ask_key(id, key::Command::PublishRound(published))
+    state.decide_key(id, key::Command::PublishRound(published))
 }
 
 /// Checks that a signer confirmed the key with the identity key that the charter lists.
@@ -84,7 +84,7 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
 pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> DecisionResult {
     check_confirmation(state, id, &confirmed)?;
     check_trusted(state, [&confirmed.signer])?;
-    let events = state.ask_key(id, key::Command::Confirm(confirmed))?;
+    let events = state.decide_key(id, key::Command::Confirm(confirmed))?;
     if let Key::Ceremony(ceremony) = state.key(id)
         && events.any(|event| matches!(event, Event::Key(KeyEvent::Activated(_))))
     {
@@ -101,12 +101,12 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
         return ErrorCode::KeyState.refuse(reason);
     }
     let Key::Ceremony(ceremony) = key else { return key.not_now() };
-    let failed = state.ask_key(id, key::Command::Fail { reason: reason.to_owned() })?;
+    let failed = state.decide_key(id, key::Command::Fail { reason: reason.to_owned() })?;
     Ok(failed.and(proposal::void(state, ceremony.proposal, reason)?))
 }
 
 /// Lets one officer quarantine a key at once.
 pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
     state.charter.in_force()?.require_role(halted.person, crate::charter::Role::Officer)?;
-    state.ask_key(id, key::Command::Halt(halted))
+    state.decide_key(id, key::Command::Halt(halted))
 }

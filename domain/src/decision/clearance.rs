@@ -3,7 +3,7 @@
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
-    DecisionResult, accounts, ask, clients, deposits,
+    DecisionResult, accounts, clients, decide_on, deposits,
     facts::check_time,
     payment,
     proposal::{self, NewProposal},
@@ -117,7 +117,7 @@ pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decisi
     let charter = state.charter.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
     charter.check_compliance(&read.signed, &statement::list_read(charter.log, &read))?;
-    ask(Stream::Lists, &state.lists, lists::Command::ListRead(read))
+    decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
 /// Records what the compliance server did with personal data.
@@ -130,13 +130,13 @@ pub(super) fn record_subject(
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
     charter.check_compliance(signed, &statement::personal_data(charter.log, &command))?;
-    ask(Stream::Subjects, &state.subjects, command)
+    decide_on(Stream::Subjects, &state.subjects, command)
 }
 
 fn record(state: &State, answered: Answered) -> DecisionResult {
     let id = answered.about.id();
     let unanswered = clearance::Clearance::default();
-    ask(Stream::Clearance(id), state.clearances.get(&id).unwrap_or(&unanswered), answered)
+    decide_on(Stream::Clearance(id), state.clearances.get(&id).unwrap_or(&unanswered), answered)
 }
 
 /// Refuses answers about something that is over.
@@ -395,7 +395,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     let decided = request::judge_again(state, &request.intent, request)?;
     let quorums = decided.allowed()?.clone();
     let subject = request::transfer_subject(state, request, &decided, at)?;
-    let events = state.ask_transfer(id, transfer::Command::Clear)?;
+    let events = state.decide_transfer(id, transfer::Command::Clear)?;
     let new_proposal = NewProposal { id: proposal, maker, expires_at };
     Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?))
 }

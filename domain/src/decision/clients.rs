@@ -2,7 +2,7 @@
 //! quorum for compliance can give any status. One officer can only make it stricter, and the
 //! compliance server can only give new clients the lowest class.
 
-use super::{DecisionResult, ask, facts::check_time};
+use super::{DecisionResult, decide_on, facts::check_time};
 use crate::{
     ClientId, ErrorCode, Refusal, State, Stream, Timestamp,
     charter::Role,
@@ -66,7 +66,7 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
             }
         }
     }
-    ask(Stream::Clients, &state.clients, status_set)
+    decide_on(Stream::Clients, &state.clients, status_set)
 }
 
 /// Whether the client is active, and gets no higher class and no later review.

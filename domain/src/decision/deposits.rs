@@ -5,7 +5,7 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    ask, clearance, moves, observers, own_node,
+    clearance, decide_on, moves, observers, own_node,
     wallets::{balance_of, path_of},
 };
 use crate::{
@@ -105,7 +105,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
         Some(owner) => open(state, seen.account, state.active_account(owner)?.client, seen.asset)?,
         None => Events::default(),
     };
-    Ok(opened.and(state.ask_deposit(id, deposit::Command::See(seen))?))
+    Ok(opened.and(state.decide_deposit(id, deposit::Command::See(seen))?))
 }
 
 /// Returns what the server saw of a deposit on its chain.
@@ -123,7 +123,7 @@ pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Decisi
         && observers::check_deposit_observed(state, id).is_ok();
     let required = required_confirmations(state, state.active_wallet(seen.wallet)?.network)?;
     let credit = deposit::Command::Credit { confirmations, required, is_cleared };
-    let events = state.ask_deposit(id, credit)?;
+    let events = state.decide_deposit(id, credit)?;
     Ok(if is_cleared { events.and(credit_client(state, id, seen)?) } else { events })
 }
 
@@ -138,7 +138,8 @@ pub(crate) fn credit_at_once(state: &State, seen: &DepositSeen) -> DecisionResul
     let required = required_confirmations(state, network)?;
     let recorded = record(state, id, seen.clone())?;
     let credit = deposit::Command::Credit { confirmations: required, required, is_cleared: true };
-    let credited = ask(Stream::Deposit(id), &Deposit::Confirming(Box::new(seen.clone())), credit)?;
+    let credited =
+        decide_on(Stream::Deposit(id), &Deposit::Confirming(Box::new(seen.clone())), credit)?;
     Ok(recorded.and(credited).and(credit_client(state, id, seen)?))
 }
 
@@ -155,7 +156,7 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionRe
     let DepositSeen { account, wallet, amount, .. } = *seen;
     let funds = received(state, id, seen)?;
     let credit = account::Command::Credit { account, deposit: id, wallet, amount };
-    Ok(state.ask_account(account, credit)?.and(funds))
+    Ok(state.decide_account(account, credit)?.and(funds))
 }
 
 /// Returns what a wallet gets with a final deposit.
@@ -179,7 +180,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         // The UTXO is added when its native coins are credited.
         return Ok(Events::default());
     };
-    state.ask_wallet(wallet, command)
+    state.decide_wallet(wallet, command)
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
@@ -229,7 +230,7 @@ fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Utx
 /// Takes back a deposit that isn't on its chain any more, even if the account can't cover it.
 pub(super) fn reorganise(state: &State, id: DepositId) -> DecisionResult {
     let seen = seen(state, id)?;
-    let events = state.ask_deposit(id, deposit::Command::Reorganise)?;
+    let events = state.decide_deposit(id, deposit::Command::Reorganise)?;
     if !matches!(state.deposit(id), Deposit::Credited(_)) {
         return Ok(events);
     }
@@ -239,12 +240,12 @@ pub(super) fn reorganise(state: &State, id: DepositId) -> DecisionResult {
     let funds = if !holding.network.funds().has_utxos() {
         let path = balance_of(holding, &seen.address)?;
         let reversed = FundsReversed { deposit: id, path, asset, amount };
-        state.ask_wallet(wallet, wallet::Command::Reverse(reversed))?
+        state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?
     } else if asset.is_native() {
-        state.ask_wallet(wallet, wallet::Command::RemoveCoin(outpoint(seen)?))?
+        state.decide_wallet(wallet, wallet::Command::RemoveCoin(outpoint(seen)?))?
     } else {
         Events::default()
     };
     let reverse = account::Command::Reverse { account, deposit: id, wallet, amount };
-    Ok(events.and(state.ask_account(account, reverse)?).and(funds))
+    Ok(events.and(state.decide_account(account, reverse)?).and(funds))
 }

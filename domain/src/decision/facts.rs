@@ -1,7 +1,7 @@
 //! Prices, which the policy's price source signs. The check of their dates also serves for what the
 //! compliance server signs.
 
-use super::{DecisionResult, ask};
+use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, Refusal, State, Stream, Timestamp,
     price::{Quote, Quoted},
@@ -34,5 +34,5 @@ pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionRe
     if !statement::verify(&source.key, &text, &quoted.signature) {
         return ErrorCode::PriceInvalid.refuse("the policy's price source did not sign this price");
     }
-    ask(Stream::Prices, &state.prices, quoted)
+    decide_on(Stream::Prices, &state.prices, quoted)
 }

@@ -1,6 +1,6 @@
 //! Freezes. One officer can set one, but only a quorum can lift it.
 
-use super::{DecisionResult, ask};
+use super::{DecisionResult, decide_on};
 use crate::{
     ClientId, ErrorCode, Intent, Refusal, State, Stream,
     charter::Role,
@@ -12,7 +12,7 @@ use uuid::Uuid;
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
     state.charter.in_force()?.require_role(set.person, Role::Officer)?;
     check_scope(state, &set.scope)?;
-    ask(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
+    decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
 }
 
 /// Refuses to freeze what doesn't exist, because the officer would believe that something is

@@ -18,14 +18,15 @@ fn holders(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
 pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let place = |(&asset, &amount)| {
         let hold = account::Command::PlaceHold { transfer: intent.transfer, asset, amount };
-        state.ask_account(intent.payer(asset), hold)
+        state.decide_account(intent.payer(asset), hold)
     };
     sums.iter().map(place).collect()
 }
 
 /// Releases all holds, because the transfer came to nothing.
 pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
-    let void = |id| state.ask_account(id, account::Command::VoidHold { transfer: intent.transfer });
+    let void =
+        |id| state.decide_account(id, account::Command::VoidHold { transfer: intent.transfer });
     holders(state, intent).into_iter().map(void).collect()
 }
 
@@ -34,7 +35,7 @@ pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
 pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let amount = sums.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
-    state.ask_account(intent.fees_from, raise)
+    state.decide_account(intent.fees_from, raise)
 }
 
 /// Splits `paid` and `fee` between one account, which has reserved `hold`, and the institution.
@@ -73,7 +74,7 @@ pub(super) fn post(
             .get(&request.intent.transfer)
             .copied()
             .unwrap_or_default();
-        state.ask_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
+        state.decide_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
     };
     holders(state, &request.intent).into_iter().map(post).collect()
 }
@@ -84,7 +85,7 @@ pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> DecisionResu
     let restore = |id| {
         let hold = payment.holds.get(&id).copied().unwrap_or_default();
         let charge = split(request, id, hold, payment.confirmed.paid, payment.confirmed.fee);
-        state.ask_account(id, account::Command::Restore(charge))
+        state.decide_account(id, account::Command::Restore(charge))
     };
     holders(state, &request.intent).into_iter().map(restore).collect()
 }

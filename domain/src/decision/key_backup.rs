@@ -55,7 +55,7 @@ pub(super) fn back_up(
     if let Some(stranger) = stranger {
         return ErrorCode::KeyBackup.refuse(format!("person {stranger} is not in the charter"));
     }
-    state.ask_key(id, key::Command::BackUp(backed_up))
+    state.decide_key(id, key::Command::BackUp(backed_up))
 }
 
 pub(super) fn drill(
@@ -69,5 +69,5 @@ pub(super) fn drill(
     let text = statement::drill(charter.log, id, &drilled);
     check_report(state, signer, &text, &drilled.signature)?;
     check_time(drilled.taken_at, now)?;
-    state.ask_key(id, key::Command::Drill(drilled))
+    state.decide_key(id, key::Command::Drill(drilled))
 }

@@ -115,7 +115,7 @@ pub(super) fn request(
     check_change(state, &change)?;
     let subject = Subject::from(change.clone());
     let requested = ChangeCommand::Request { change, proposal: id, maker };
-    let requested = state.ask_key(key_id, Command::Change(requested))?;
+    let requested = state.decide_key(key_id, Command::Change(requested))?;
     let quorums = subject.quorums(state)?;
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
@@ -130,7 +130,7 @@ pub(super) fn retry(
     if let Some(change) = &active.change {
         check_change(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;
     }
-    state.ask_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
+    state.decide_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }
 
 /// Checks that a holder confirmed its share with the identity key that the charter lists.
@@ -149,7 +149,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
     let active = state.key(id).existing()?;
     check_confirmation(state, id, &confirmed)?;
     signers::check_trusted(state, [&confirmed.signer])?;
-    let events = state.ask_key(id, Command::Change(ChangeCommand::Confirm(confirmed)))?;
+    let events = state.decide_key(id, Command::Change(ChangeCommand::Confirm(confirmed)))?;
     if let Some(change) = &active.change
         && events.any(|event| matches!(event, Event::Key(KeyEvent::EpochAdvanced(_))))
     {
@@ -166,5 +166,5 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
         return ErrorCode::KeyState.refuse(reason);
     };
     let fail = Command::Change(ChangeCommand::Fail { reason: reason.to_owned() });
-    Ok(state.ask_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))
+    Ok(state.decide_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))
 }

@@ -1,7 +1,7 @@
 //! Labels of wallets, signers, clients and accounts. Approvers rely on those of wallets and
 //! signers. So only a quorum can change them once they are given, and no two in use have the same.
 
-use super::{DecisionResult, ask};
+use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, PersonId, Refusal, State, Stream,
     charter::Role,
@@ -42,7 +42,7 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
 
 pub(super) fn decide(state: &State, changed: LabelChanged) -> DecisionResult {
     check(state, changed.labelled, &changed.label)?;
-    ask(Stream::Labels, &state.labels, changed)
+    decide_on(Stream::Labels, &state.labels, changed)
 }
 
 /// Refuses the label of another wallet or signer that is in use, because approvers could take one for the other.

@@ -6,7 +6,6 @@
 //! the state, the command and the entry's date.
 
 mod accounts;
-mod ask;
 pub(crate) mod batch;
 pub(crate) mod calls;
 mod ceiling;
@@ -14,6 +13,7 @@ mod ceremony;
 pub(crate) mod clearance;
 pub(crate) mod clients;
 pub(crate) mod deposits;
+mod dispatch;
 mod facts;
 mod freeze;
 pub(crate) mod holds;
@@ -38,11 +38,11 @@ mod together;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
-pub(crate) use ask::{DecisionResult, Events, ask};
 pub use batch::{check_batchable, form_batch};
 pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
 pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
+pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
@@ -123,7 +123,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::Found(founded) => found_log(state, founded),
         // The certificate must directly follow the entry from which the quorum lets the log go on.
         C::ResumeLog(certificate) => {
-            state.ask_charter(charter::Command::Resume { certificate, head: state.head })
+            state.decide_charter(charter::Command::Resume { certificate, head: state.head })
         }
         C::Propose { proposal, subject, maker, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker, expires_at };
@@ -132,14 +132,16 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
         C::VetoProposal { proposal, person } => policy_change::veto(state, proposal, person),
         C::TightenPolicy { policy, person } => state
-            .ask_charter(charter::Command::Tighten(charter::PolicyTightened { person, policy })),
+            .decide_charter(charter::Command::Tighten(charter::PolicyTightened { person, policy })),
         C::RequestKey { proposal, plan, cosigners, maker, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };
             ceremony::request(state, request, maker, expires_at, now)
         }
         C::PublishRound { key, published } => ceremony::publish_round(state, key, published),
-        C::ProveKey { key, proven } => state.ask_key(key, key::Command::Prove(proven)),
-        C::ProveCosigner { key, proven } => state.ask_key(key, key::Command::ProveCosigner(proven)),
+        C::ProveKey { key, proven } => state.decide_key(key, key::Command::Prove(proven)),
+        C::ProveCosigner { key, proven } => {
+            state.decide_key(key, key::Command::ProveCosigner(proven))
+        }
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
         C::OpenAccount { account, client, asset, person } => {
@@ -174,7 +176,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ConfirmKey { key, confirmed } => ceremony::confirm(state, key, confirmed),
         C::FailCeremony { key, reason } => ceremony::fail(state, key, &reason),
         C::QuarantineKey { key, quarantined } => {
-            state.ask_key(key, key::Command::Quarantine(quarantined))
+            state.decide_key(key, key::Command::Quarantine(quarantined))
         }
         C::RequestKeyChange { proposal, change, maker, expires_at } => {
             key_change::request(state, NewProposal { id: proposal, maker, expires_at }, change, now)
@@ -221,7 +223,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RemarkReserves(remarked) => reserves::remark(state, remarked),
         C::ReachSigner { signer, report } => signers::reach(state, signer, report, now),
         C::LoseSigner { signer, reason } => {
-            state.ask_signer(signer, signer::Command::Lose { reason })
+            state.decide_signer(signer, signer::Command::Lose { reason })
         }
         C::SeeDeposit { deposit, seen } => deposits::see(state, deposit, seen),
         C::CreditDeposit { deposit, confirmations } => {
@@ -235,17 +237,17 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             batch::authorise(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
         }
         C::RecordRefusal { transfer, refused } => {
-            state.ask_transfer(transfer, transfer::Command::RecordRefusal(refused))
+            state.decide_transfer(transfer, transfer::Command::RecordRefusal(refused))
         }
         C::RecordPartial { transfer, partial } => payment::record_partial(state, transfer, partial),
         C::RecordSigned { transfer, signed } => {
-            state.ask_transfer(transfer, transfer::Command::RecordSigned(signed))
+            state.decide_transfer(transfer, transfer::Command::RecordSigned(signed))
         }
         C::RecordFound { transfer, attempt } => {
-            state.ask_transfer(transfer, transfer::Command::RecordFound(attempt))
+            state.decide_transfer(transfer, transfer::Command::RecordFound(attempt))
         }
         C::RecordBroadcast { transfer, attempt } => {
-            state.ask_transfer(transfer, transfer::Command::RecordBroadcast { attempt })
+            state.decide_transfer(transfer, transfer::Command::RecordBroadcast { attempt })
         }
         C::ConfirmTransfer { transfer, confirmed, change } => {
             payment::confirm(state, transfer, confirmed, change)
@@ -274,7 +276,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
 /// Enrols every signer that the charter names.
 fn found_log(state: &State, founded: charter::Founded) -> DecisionResult {
     let signers = founded.charter.signers.clone();
-    let charter_events = state.ask_charter(charter::Command::Found(founded))?;
+    let charter_events = state.decide_charter(charter::Command::Found(founded))?;
     let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
     Ok(charter_events.and(enrolled.collect::<DecisionResult>()?))
 }

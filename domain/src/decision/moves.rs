@@ -105,7 +105,7 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
     let command = transfer::Command::Move(requested.clone().into());
-    let events = state.ask_transfer(intent.transfer, command)?;
+    let events = state.decide_transfer(intent.transfer, command)?;
     Ok(events.and(holds::place(state, intent, &intent.fee_alone())?))
 }
 
@@ -352,7 +352,7 @@ pub(super) fn arrive(
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
-    Ok(swept.and(state.ask_wallet(*to, funds)?))
+    Ok(swept.and(state.decide_wallet(*to, funds)?))
 }
 
 /// Returns the amount that has moved, and the tokens in the same UTXOs.
@@ -384,7 +384,7 @@ fn record_sweep(
             amount,
             purpose: Purpose::Sweep,
         }];
-        state.ask_wallet(wallet, wallet::Command::Sweep(Swept { transfer, asset, entries }))
+        state.decide_wallet(wallet, wallet::Command::Sweep(Swept { transfer, asset, entries }))
     };
     moved.iter().map(sweep).collect()
 }
@@ -412,7 +412,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };
-    Ok(swept.and(state.ask_wallet(*to, funds)?))
+    Ok(swept.and(state.decide_wallet(*to, funds)?))
 }
 
 /// Whether this place on a chain is one of our moves, and so nobody's deposit.

@@ -28,15 +28,15 @@ fn check_signers(attempt: &AttemptAuthorised, key: &ActiveKey) -> Result<(), Ref
     let are_holders = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
     let threshold = usize::from(key.plan.threshold);
     let are_enough = match key.plan.protocol.scheme() {
-        KeyScheme::Shares | KeyScheme::Whole => distinct.len() == threshold,
-        KeyScheme::Cosigners => distinct.len().saturating_add(key.cosigners.len()) >= threshold,
+        KeyScheme::Threshold | KeyScheme::SingleKey => distinct.len() == threshold,
+        KeyScheme::Multisig => distinct.len().saturating_add(key.cosigners.len()) >= threshold,
     };
     if !are_holders || !are_enough || distinct.len() != attempt.signers.len() {
         let reason = match key.plan.protocol.scheme() {
-            KeyScheme::Shares | KeyScheme::Whole => {
+            KeyScheme::Threshold | KeyScheme::SingleKey => {
                 format!("an attempt must name {threshold} different holders of its key")
             }
-            KeyScheme::Cosigners => format!(
+            KeyScheme::Multisig => format!(
                 "an attempt must name different holders of its key, and enough for {threshold} \
                  signatures together with its {} outside cosigners",
                 key.cosigners.len()
@@ -124,12 +124,12 @@ pub(super) fn authorise(
         Spends::AccountNonce(nonce) => reserve_balance(Some(nonce), false)?,
         Spends::Balance { own_pays_fee } => reserve_balance(None, own_pays_fee)?,
     };
-    let reserved = state.ask_wallet(intent.wallet, reserve)?;
+    let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let has_other_bytes =
         transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
-    let events = state.ask_transfer(id, transfer::Command::Authorise(attempt))?;
+    let events = state.decide_transfer(id, transfer::Command::Authorise(attempt))?;
     // Only its expiry excludes an earlier transaction here, and signers can't see whether a block had it before.
-    if has_other_bytes && intent.network().funds() == FundsModel::Expiring {
+    if has_other_bytes && intent.network().funds() == FundsModel::AccountWithExpiry {
         observers::check_unpaid(state, transfer)?;
     }
     Ok(reserved.and(events))
@@ -146,8 +146,8 @@ pub(super) fn record_partial(
     let Some(attempts) = transfer.attempts() else { return transfer.not_now() };
     let key = state.key(attempts.current.key).existing()?;
     let cosigner_count = match key.plan.protocol.scheme() {
-        KeyScheme::Cosigners => key.holders.len().saturating_add(key.cosigners.len()),
-        KeyScheme::Shares | KeyScheme::Whole => {
+        KeyScheme::Multisig => key.holders.len().saturating_add(key.cosigners.len()),
+        KeyScheme::Threshold | KeyScheme::SingleKey => {
             let reason = "its wallet has a single key, so there are no cosigners";
             return ErrorCode::AttemptState.refuse(reason);
         }
@@ -156,7 +156,7 @@ pub(super) fn record_partial(
         let reason = format!("the wallet has places 1 to {cosigner_count}, not {}", partial.place);
         return ErrorCode::AttemptState.refuse(reason);
     }
-    state.ask_transfer(id, transfer::Command::RecordPartial(partial))
+    state.decide_transfer(id, transfer::Command::RecordPartial(partial))
 }
 
 pub(super) fn confirm(
@@ -181,7 +181,7 @@ pub(super) fn confirm(
     let outpoint = confirmed.outpoint();
     let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child);
     let reason = "the payment was final before it could be cancelled";
-    let events = state.ask_transfer(id, transfer::Command::Confirm(confirmed))?;
+    let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events
         .and(charge(state, request, paid, fee)?)
         .and(stuck::add_change(state, request.intent.wallet, change, change_txid)?)
@@ -219,7 +219,7 @@ pub(super) fn charge(
     let posted = holds::post(state, request, paid, fee)?;
     let spent = request.intent.leaves(paid, fee)?;
     let command = wallet::Command::Spend { transfer: request.intent.transfer, spent };
-    Ok(posted.and(state.ask_wallet(request.intent.wallet, command)?))
+    Ok(posted.and(state.decide_wallet(request.intent.wallet, command)?))
 }
 
 /// Checks that every signer named by an attempt has abstained, so it promises that it never signs the
@@ -268,7 +268,7 @@ pub(super) fn fail(
         check_abstentions(state, attempts, &abstentions)?;
     }
     let fail = transfer::Command::Fail { reason: reason.to_owned(), abstentions };
-    let events = state.ask_transfer(id, fail)?;
+    let events = state.decide_transfer(id, fail)?;
     Ok(events.and(release(state, intent)?).and(burn_all(state, transfer, reason)?))
 }
 
@@ -279,7 +279,7 @@ pub(super) fn release(state: &State, intent: &Intent) -> DecisionResult {
         return Ok(voided);
     }
     let release = wallet::Command::Release { transfer: intent.transfer };
-    Ok(voided.and(state.ask_wallet(intent.wallet, release)?))
+    Ok(voided.and(state.decide_wallet(intent.wallet, release)?))
 }
 
 /// Ends a transfer that no signer knows yet, and frees what accounts have reserved.
@@ -290,7 +290,7 @@ pub(super) fn end(
     reason: &str,
 ) -> DecisionResult {
     let intent = &state.request(id)?.intent;
-    let events = state.ask_transfer(id, command)?;
+    let events = state.decide_transfer(id, command)?;
     Ok(events.and(holds::void(state, intent)?).and(burn_all(state, state.transfer(id), reason)?))
 }
 
@@ -313,19 +313,19 @@ pub(super) fn fail_on_chain(
     let transfer = state.transfer(id);
     // Otherwise a server could hide a signed transaction, claim that it failed, and free its hold.
     let impossible = match request.intent.network().funds() {
-        FundsModel::Outputs => {
+        FundsModel::Utxo => {
             Some("on this network a transaction can't fail: it is in a block or it isn't")
         }
-        FundsModel::Plain | FundsModel::Pooled => Some(
+        FundsModel::AccountWithMarker | FundsModel::NodeBalance => Some(
             "a failed transaction has used nothing on this network, so another one can still pay",
         ),
-        FundsModel::Nonces | FundsModel::Expiring => None,
+        FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry => None,
     };
     if let Some(reason) = impossible {
         return ErrorCode::TransferState.refuse(reason);
     }
     let fail = transfer::Command::FailOnChain { attempt, fee, reason: reason.to_owned() };
-    let events = state.ask_transfer(id, fail)?;
+    let events = state.decide_transfer(id, fail)?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)

@@ -38,8 +38,8 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
         return void(state, id, "another policy came into force first");
     }
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
-    match state.ask_charter(charter::Command::EnactPolicy(changed)) {
-        Ok(events) => Ok(events.and(state.ask_proposal(id, proposal::Command::Fulfil)?)),
+    match state.decide_charter(charter::Command::EnactPolicy(changed)) {
+        Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfil)?)),
         // The refusal's text stays out of the log, because then no message of the charter's checks could ever change.
         Err(_) => {
             void(state, id, "it doesn't fit the charter any more: propose it again to see why")
@@ -51,5 +51,5 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
 pub(super) fn veto(state: &State, id: ProposalId, officer: PersonId) -> DecisionResult {
     state.charter.in_force()?.require_role(officer, Role::Officer)?;
     policy_of(state, id)?;
-    state.ask_proposal(id, proposal::Command::Veto { person: officer })
+    state.decide_proposal(id, proposal::Command::Veto { person: officer })
 }

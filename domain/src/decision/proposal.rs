@@ -48,7 +48,7 @@ pub(super) fn open(
     } else {
         charter.policy.proposal_lifetime_s
     };
-    state.ask_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
+    state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
 
 /// Refuses another proposal of a person with too many open ones. Clients' transfers have a limit of their own.
@@ -122,18 +122,18 @@ pub(super) fn record_answer(
 ) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let approvers = approvers(state, answers)?;
-    let events =
-        state.ask_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;
+    let events = state
+        .decide_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;
     let Opened { subject, maker, quorums, .. } = &answers.opened;
     let question = subject.question();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
-        return Ok(events.and(question.call_off(state, Command::Reject, "its quorum said no")?));
+        return Ok(events.and(question.on_abort(state, Command::Reject, "its quorum said no")?));
     }
     if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
         return Ok(events);
     }
     let approved = ApprovedProposal { id, maker: *maker, quorums, now };
-    let events = events.and(question.carry_out(state, &approved)?);
+    let events = events.and(question.execute(state, &approved)?);
     Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
 }
 
@@ -144,7 +144,7 @@ pub(super) fn fulfilled(id: ProposalId) -> Events {
 
 /// Voids the approvals of a proposal that can't be carried out any more.
 pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResult {
-    state.ask_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
+    state.decide_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
 /// Returns whose answers count, by the charter and the policy in force.
@@ -245,18 +245,18 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
 
 pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
-    let events = state.ask_proposal(id, proposal::Command::Cancel { person })?;
+    let events = state.decide_proposal(id, proposal::Command::Cancel { person })?;
     let question = answers.opened.subject.question();
     let cancel = Command::Cancel { person };
-    Ok(events.and(question.call_off(state, cancel, "its maker took it back")?))
+    Ok(events.and(question.on_abort(state, cancel, "its maker took it back")?))
 }
 
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));
-    let events = state.ask_proposal(id, proposal::Command::Expire { is_void, now })?;
+    let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
     let reason =
         if is_void { "too few people can approve it any more" } else { "its time ran out" };
     let question = answers.opened.subject.question();
-    Ok(events.and(question.call_off(state, Command::Expire, reason)?))
+    Ok(events.and(question.on_abort(state, Command::Expire, reason)?))
 }

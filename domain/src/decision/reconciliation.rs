@@ -1,6 +1,6 @@
 //! Differences between the log and other records, and who resolves them.
 
-use super::{DecisionResult, ask};
+use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, State, Stream,
     charter::Role,
@@ -16,7 +16,11 @@ pub(super) fn find(state: &State, difference: DifferenceFound) -> DecisionResult
     if let DifferenceKind::Balance { wallet, .. } = &difference.kind {
         state.active_wallet(*wallet)?;
     }
-    ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Find(difference))
+    decide_on(
+        Stream::Reconciliation,
+        &state.reconciliation,
+        reconciliation::Command::Find(difference),
+    )
 }
 
 pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> DecisionResult {
@@ -28,5 +32,9 @@ pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> DecisionRe
     {
         charter.require_role(resolved.person, Role::Officer)?;
     }
-    ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Resolve(resolved))
+    decide_on(
+        Stream::Reconciliation,
+        &state.reconciliation,
+        reconciliation::Command::Resolve(resolved),
+    )
 }

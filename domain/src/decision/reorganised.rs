@@ -13,7 +13,7 @@ use crate::{
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
-    let events = state.ask_transfer(id, transfer::Command::Reorganise)?;
+    let events = state.decide_transfer(id, transfer::Command::Reorganise)?;
     own_node::check_undo(state, payment)?;
     Ok(events
         .and(holds::restore(state, payment)?)
@@ -36,20 +36,20 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> D
         coins @ SpentFunds::Utxos(_) => coins,
     };
     let restore = wallet::Command::Restore(ReservationRestored { transfer: id, spent });
-    state.ask_wallet(intent.wallet, restore)
+    state.decide_wallet(intent.wallet, restore)
 }
 
 /// Removes the reverted transaction's change from the wallet, even if other transfers have reserved or spent it since.
 fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let wallet = payment.attempts.request.intent.wallet;
-    let remove = |outpoint| state.ask_wallet(wallet, wallet::Command::RemoveCoin(outpoint));
+    let remove = |outpoint| state.decide_wallet(wallet, wallet::Command::RemoveCoin(outpoint));
     payment.change.iter().cloned().map(remove).collect()
 }
 
 /// Records that the payment is so deep in its chain that no reorganisation is expected to undo it. Its transaction is
 /// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
 pub(super) fn settle(state: &State, id: TransferId) -> DecisionResult {
-    let events = state.ask_transfer(id, transfer::Command::Settle)?;
+    let events = state.decide_transfer(id, transfer::Command::Settle)?;
     observers::check(state, ChainFact::Paid(id))?;
     Ok(events)
 }

@@ -100,7 +100,7 @@ pub(super) fn record_request(
     };
     let request = TransferRequest::requested(&requested, now);
     let command = transfer::Command::Request { proposal, requested: requested.into() };
-    let events = state.ask_transfer(intent.transfer, command)?;
+    let events = state.decide_transfer(intent.transfer, command)?;
     check_fees_from(state, &charter.policy, intent, client)?;
     // A request that the policy refuses is recorded too, but reserves nothing and asks nobody.
     let Ok(quorums) = decided.allowed() else { return Ok(events) };

@@ -2,7 +2,7 @@
 //! epoch: somebody opens it, the wallets' keys sign for it, and it is sealed with its totals or
 //! aborted. Here are the rules about who may do that.
 
-use super::{DecisionResult, ask, observers};
+use super::{DecisionResult, decide_on, observers};
 use crate::{
     ErrorCode, PersonId, ProposalId, State, Stream, Timestamp,
     charter::Role,
@@ -12,7 +12,7 @@ use crate::{
 
 /// Decides commands that concern only the epoch itself.
 pub(super) fn record(state: &State, command: Command) -> DecisionResult {
-    ask(Stream::Reserves, &state.reserves, command)
+    decide_on(Stream::Reserves, &state.reserves, command)
 }
 
 /// Opens an epoch, as a quorum or the policy's schedule asks.

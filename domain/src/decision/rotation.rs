@@ -16,5 +16,5 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     if state.transfers_from(id).next().is_some() || holding.funds.has_reservations() {
         return ErrorCode::InternalMove.refuse("a transfer out of the wallet isn't over yet");
     }
-    state.ask_key(holding.key, key::Command::Retire)
+    state.decide_key(holding.key, key::Command::Retire)
 }

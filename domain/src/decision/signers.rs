@@ -66,7 +66,7 @@ pub(super) fn reach(
         return ErrorCode::ReportInvalid.refuse(reason);
     }
     report.check(now)?;
-    state.ask_signer(id, Command::Reach(report))
+    state.decide_signer(id, Command::Reach(report))
 }
 
 /// Whether the signer signed `text` with the identity key that the charter lists.
@@ -96,7 +96,7 @@ fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
 /// Lets one officer quarantine a signer at once.
 pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> DecisionResult {
     state.charter.in_force()?.require_role(quarantined.person, Role::Officer)?;
-    state.ask_signer(id, Command::Quarantine(quarantined))
+    state.decide_signer(id, Command::Quarantine(quarantined))
 }
 
 /// Records a visit. It can also be recorded after the signer was quarantined, because what it
@@ -115,7 +115,7 @@ pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
     if !has_signed(state, id, &text, &visited.signature)? {
         return ErrorCode::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
     }
-    state.ask_signer(id, Command::Visit(visited))
+    state.decide_signer(id, Command::Visit(visited))
 }
 
 /// Records a signer that the charter names from now on, and its label.
@@ -129,7 +129,7 @@ pub(crate) fn enrol(
         identity_key: enrolment.identity_key.clone(),
         offline: enrolment.is_offline(),
     };
-    let events = state.ask_signer(enrolment.id, Command::Enrol(enrolled))?;
+    let events = state.decide_signer(enrolment.id, Command::Enrol(enrolled))?;
     let Some(label) = enrolment.label.clone() else { return Ok(events) };
     let changed = LabelChanged { labelled: LabelTarget::Signer(enrolment.id), label, proposal };
     Ok(events.and(labels::decide(state, changed)?))

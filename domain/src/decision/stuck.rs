@@ -41,14 +41,14 @@ pub(super) fn authorise_return(
         let reason = "on this network a transaction has no change that a child could spend";
         return ErrorCode::AttemptState.refuse(reason);
     }
-    if matches!(holding.network.funds(), FundsModel::Expiring | FundsModel::Pooled) {
+    if matches!(holding.network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance) {
         let reason = "on this network nothing cancels a transaction: wait until it has expired";
         return ErrorCode::AttemptState.refuse(reason);
     }
     let attempts = transfer.attempts();
     let cancellation_cap =
         attempts.map_or(intent.fee_cap, |attempts| cancellation_cap(state, attempts));
-    state.ask_transfer(id, transfer::Command::Return { returned, cancellation_cap })
+    state.decide_transfer(id, transfer::Command::Return { returned, cancellation_cap })
 }
 
 /// Returns the most that a cancellation may cost. If a quorum has abandoned the payment, this can
@@ -87,7 +87,7 @@ pub(super) fn abandon(
     let transfer = state.transfer(id);
     let fee = abandoned.fee;
     let transaction = abandoned.transaction.clone();
-    let events = state.ask_transfer(id, transfer::Command::Abandon(abandoned))?;
+    let events = state.decide_transfer(id, transfer::Command::Abandon(abandoned))?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
@@ -101,11 +101,14 @@ pub(super) fn abandon(
 pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    if !matches!(request.intent.network().funds(), FundsModel::Expiring | FundsModel::Pooled) {
+    if !matches!(
+        request.intent.network().funds(),
+        FundsModel::AccountWithExpiry | FundsModel::NodeBalance
+    ) {
         let reason = "on this network a transfer ends only if its transactions are cancelled";
         return ErrorCode::TransferState.refuse(reason);
     }
-    let events = state.ask_transfer(id, transfer::Command::Lapse(lapsed))?;
+    let events = state.decide_transfer(id, transfer::Command::Lapse(lapsed))?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(release(state, &request.intent)?)
@@ -137,7 +140,7 @@ pub(super) fn add_change(
             let reason = format!("the change has the UTXO {} twice", coin.outpoint);
             return ErrorCode::WalletState.refuse(reason);
         }
-        state.ask_wallet(id, wallet::Command::AddCoin(coin))
+        state.decide_wallet(id, wallet::Command::AddCoin(coin))
     };
     change.into_iter().map(add).collect()
 }

@@ -53,8 +53,10 @@ pub(super) fn check(
 /// participants.
 pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal> {
     let expires = match network.funds() {
-        FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => true,
-        FundsModel::Outputs | FundsModel::Nonces => false,
+        FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry | FundsModel::NodeBalance => {
+            true
+        }
+        FundsModel::Utxo | FundsModel::AccountWithNonce => false,
     };
     if tier != Tier::Cold || !expires {
         return Ok(());
@@ -74,7 +76,8 @@ pub(super) fn check_clocks(
     signers: &BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
     let offline = signers.iter().find(|signer| charter.is_offline(**signer));
-    let Some(signer) = offline.filter(|_| matches!(network.funds(), FundsModel::Expiring)) else {
+    let Some(signer) = offline.filter(|_| matches!(network.funds(), FundsModel::AccountWithExpiry))
+    else {
         return Ok(());
     };
     let reason = format!(

@@ -40,15 +40,15 @@ pub(super) fn create_wallet(
     tiers::check_network(network, tier)?;
     tiers::check_clocks(charter, network, &active.all_signers())?;
     tiers::check(state, active, tier, active.all_signers())?;
-    let events = state.ask_wallet(id, wallet::Command::Create(created))?;
-    Ok(events.and(state.ask_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
+    let events = state.decide_wallet(id, wallet::Command::Create(created))?;
+    Ok(events.and(state.decide_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
 }
 
 /// Whether a wallet has only its key's own address. On networks with accounts, other addresses
 /// belong to child keys, and an HSM signs only with the key itself.
 fn has_one_address(state: &State, holding: &ActiveWallet) -> Result<bool, Refusal> {
     let key = state.key(holding.key).existing()?;
-    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Shares)
+    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Threshold)
 }
 
 /// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
@@ -95,7 +95,7 @@ pub(super) fn derive_address(
                        another wallet, with its own key";
         return ErrorCode::WalletSingleAddress.refuse(reason);
     }
-    state.ask_wallet(id, wallet::Command::Derive(derived))
+    state.decide_wallet(id, wallet::Command::Derive(derived))
 }
 
 pub(super) fn path_of(holding: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {

@@ -20,13 +20,13 @@ const fn point_length(protocol: Protocol) -> usize {
 impl ActiveKey {
     /// Checks that the signer holds a share of this epoch, and that it can be backed up.
     fn check_share(&self, signer: SignerId, epoch: u32) -> Result<(), Refusal> {
-        if self.plan.protocol.scheme() == KeyScheme::Cosigners {
+        if self.plan.protocol.scheme() == KeyScheme::Multisig {
             return refuse(
                 "a cosigner's key is not a share, and has no backup: if one is lost, the others \
                  move everything to another wallet (a rotation)",
             );
         }
-        if self.plan.protocol.scheme() != KeyScheme::Shares {
+        if self.plan.protocol.scheme() != KeyScheme::Threshold {
             return refuse("only shares can be backed up, and this key has none");
         }
         if self.index_of(signer).is_none() {

@@ -65,12 +65,12 @@ impl KeyChange {
     /// checks whether signers are enrolled and trusted.
     pub fn holders_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
         let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
-        if active.plan.protocol.scheme() == KeyScheme::Cosigners {
+        if active.plan.protocol.scheme() == KeyScheme::Multisig {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
                            wallet to one with other cosigners";
             return refuse_plan(reason.to_owned());
         }
-        if active.plan.protocol.scheme() != KeyScheme::Shares {
+        if active.plan.protocol.scheme() != KeyScheme::Threshold {
             return refuse_plan("only a key in shares can have its shares changed".to_owned());
         }
         if let Some(stranger) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {

@@ -12,8 +12,8 @@ impl ActiveKey {
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
         // In round 1 of a multisig key, each holder has published its key expression.
         let expressions = match ceremony.plan.protocol.scheme() {
-            KeyScheme::Cosigners => ceremony.rounds.remove(&1).unwrap_or_default(),
-            KeyScheme::Shares | KeyScheme::Whole => BTreeMap::new(),
+            KeyScheme::Multisig => ceremony.rounds.remove(&1).unwrap_or_default(),
+            KeyScheme::Threshold | KeyScheme::SingleKey => BTreeMap::new(),
         };
         Self {
             expressions,
@@ -92,13 +92,13 @@ impl Ceremony {
     /// hold a copy.
     fn check_turn(&self, signer: SignerId) -> Result<(), Refusal> {
         match (self.plan.protocol.scheme(), self.plan.participants.first()) {
-            (KeyScheme::Whole, Some(maker))
+            (KeyScheme::SingleKey, Some(maker))
                 if *maker != signer && !self.confirmed.contains_key(maker) =>
             {
                 let reason = format!("signer {maker} makes the key, and must confirm it first");
                 ErrorCode::CeremonyDisagreement.refuse(reason)
             }
-            (KeyScheme::Whole | KeyScheme::Shares | KeyScheme::Cosigners, _) => Ok(()),
+            (KeyScheme::SingleKey | KeyScheme::Threshold | KeyScheme::Multisig, _) => Ok(()),
         }
     }
 

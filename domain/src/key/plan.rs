@@ -17,24 +17,24 @@ impl CeremonyPlan {
         }
         let threshold = usize::from(self.threshold);
         match self.protocol.scheme() {
-            KeyScheme::Shares if threshold < 2 || threshold > holders || holders > 10 => {
+            KeyScheme::Threshold if threshold < 2 || threshold > holders || holders > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
                     "a key in shares needs 2 to 10 holders, at least 2 of whom sign; this is \
                      {threshold} of {holders}"
                 ))
             }
-            KeyScheme::Whole if threshold != 1 || holders == 0 || holders > 10 => {
+            KeyScheme::SingleKey if threshold != 1 || holders == 0 || holders > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
                     "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
                  {holders}"
                 ))
             }
-            KeyScheme::Shares | KeyScheme::Whole if !cosigners.is_empty() => {
+            KeyScheme::Threshold | KeyScheme::SingleKey if !cosigners.is_empty() => {
                 ErrorCode::CeremonyPlan
                     .refuse("only a multisig key has cosigners besides its holders")
             }
-            KeyScheme::Cosigners => self.check_cosigners(cosigners),
-            KeyScheme::Shares | KeyScheme::Whole => Ok(()),
+            KeyScheme::Multisig => self.check_cosigners(cosigners),
+            KeyScheme::Threshold | KeyScheme::SingleKey => Ok(()),
         }
     }
 

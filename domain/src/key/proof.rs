@@ -10,8 +10,8 @@ impl ActiveKey {
     /// descriptor is used.
     pub const fn proven_as(&self) -> &Bytes {
         match self.plan.protocol.scheme() {
-            KeyScheme::Shares | KeyScheme::Whole => &self.public_key,
-            KeyScheme::Cosigners => &self.public_package,
+            KeyScheme::Threshold | KeyScheme::SingleKey => &self.public_key,
+            KeyScheme::Multisig => &self.public_package,
         }
     }
 
@@ -28,15 +28,15 @@ impl ActiveKey {
     /// How many signatures the proof needs: one, or one from each cosigner.
     pub fn required_signatures(&self) -> usize {
         match self.plan.protocol.scheme() {
-            KeyScheme::Shares | KeyScheme::Whole => 1,
-            KeyScheme::Cosigners => self.holders.len().saturating_add(self.cosigners.len()),
+            KeyScheme::Threshold | KeyScheme::SingleKey => 1,
+            KeyScheme::Multisig => self.holders.len().saturating_add(self.cosigners.len()),
         }
     }
 
     /// Only the first signature of each cosigner counts. The caller has verified it, so another one
     /// adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
-        if self.plan.protocol.scheme() != KeyScheme::Cosigners {
+        if self.plan.protocol.scheme() != KeyScheme::Multisig {
             let reason = "the key has no cosigners: its holders sign one proof together";
             return ErrorCode::KeyUnproven.refuse(reason);
         }
@@ -68,7 +68,7 @@ impl ActiveKey {
             return ErrorCode::KeyUnproven.refuse(reason);
         }
         // The proof repeats the signatures that were verified and recorded one by one.
-        if self.plan.protocol.scheme() == KeyScheme::Cosigners
+        if self.plan.protocol.scheme() == KeyScheme::Multisig
             && !self.parts.values().eq(&proven.signatures)
         {
             let reason =

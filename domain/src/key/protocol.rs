@@ -44,14 +44,14 @@ impl Protocol {
     pub const fn scheme(self) -> KeyScheme {
         match self {
             Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => {
-                KeyScheme::Shares
+                KeyScheme::Threshold
             }
             Self::Pkcs11Secp256k1
             | Self::Pkcs11P256
             | Self::Pkcs11Ed25519
             | Self::Pkcs11Rsa2048
-            | Self::VaultEd25519 => KeyScheme::Whole,
-            Self::MultisigP2wsh | Self::MultisigP2tr => KeyScheme::Cosigners,
+            | Self::VaultEd25519 => KeyScheme::SingleKey,
+            Self::MultisigP2wsh | Self::MultisigP2tr => KeyScheme::Multisig,
         }
     }
 
@@ -94,9 +94,9 @@ impl Protocol {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyScheme {
     /// Any *t* of *n* shares sign, and the whole key exists nowhere.
-    Shares,
+    Threshold,
     /// A device has the whole key. Several devices can have the same one, and any of them signs.
-    Whole,
+    SingleKey,
     /// Each cosigner has its own key, and the chain counts the signatures.
-    Cosigners,
+    Multisig,
 }

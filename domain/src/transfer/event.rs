@@ -69,7 +69,7 @@ events! {
     /// The server built a transaction that would carry out the transfer, and may now show it to these signers.
     pub struct AttemptAuthorised = "transfer.attempt-authorised" {
         /// Counted from 1. Attempts exclude each other, for example because they spend the same UTXOs
-        /// ([`SingleUse`](crate::wallet::SingleUse) lists the other ways). But a CPFP child needs its
+        /// ([`ConflictKey`](crate::wallet::ConflictKey) lists the other ways). But a CPFP child needs its
         /// parent, and doesn't exclude it.
         pub attempt: u32,
         /// The unsigned transaction in the form of its chain family, such as a PSBT (BIP 174).

@@ -13,7 +13,7 @@ use std::{
 /// Can be read like a map by outpoint. Snapshots contain only the list of UTXOs, because the rest follows
 /// from it.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct FreeCoins {
+pub struct FreeUtxos {
     by_outpoint: BTreeMap<OutPoint, Utxo>,
     native: ByAmount,
     tokens: BTreeMap<Asset, ByAmount>,
@@ -53,7 +53,7 @@ impl ByAmount {
     }
 }
 
-impl FreeCoins {
+impl FreeUtxos {
     /// Builds each large map at once, which takes less memory than inserting one UTXO after the other. Returns `None`
     /// if a sum would be above 2^128.
     fn from_list(coins: Vec<Utxo>) -> Option<Self> {
@@ -184,7 +184,7 @@ impl FreeCoins {
     }
 }
 
-impl Deref for FreeCoins {
+impl Deref for FreeUtxos {
     type Target = BTreeMap<OutPoint, Utxo>;
 
     fn deref(&self) -> &Self::Target {
@@ -192,13 +192,13 @@ impl Deref for FreeCoins {
     }
 }
 
-impl Serialize for FreeCoins {
+impl Serialize for FreeUtxos {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.by_outpoint.values())
     }
 }
 
-impl<'de> Deserialize<'de> for FreeCoins {
+impl<'de> Deserialize<'de> for FreeUtxos {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let coins = Vec::<Utxo>::deserialize(deserializer)?;
         Self::from_list(coins)
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_payment_is_planned_with_few_utxos_of_a_wallet_with_many() {
-        let mut free = FreeCoins::default();
+        let mut free = FreeUtxos::default();
         for units in 1..=5_000 {
             free.insert(coin(units)).unwrap();
         }
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn a_token_payment_gets_utxos_for_the_token_and_for_the_fee() {
         let usdx: Asset = "cardano/usdx".parse().unwrap();
-        let mut free = FreeCoins::default();
+        let mut free = FreeUtxos::default();
         for units in 1..=5_000 {
             let tokens = [(usdx, Amount::new(units))].into_iter().filter(|_| units <= 300);
             let coin = Utxo { tokens: tokens.collect::<AssetAmounts>(), ..coin(units) };
@@ -287,17 +287,17 @@ mod tests {
             assert!(chosen.contains_key(&coin(units).outpoint), "{units}");
         }
         let snapshot = serde_json::to_string(&free).unwrap();
-        assert_eq!(serde_json::from_str::<FreeCoins>(&snapshot).unwrap(), free);
+        assert_eq!(serde_json::from_str::<FreeUtxos>(&snapshot).unwrap(), free);
         let outpoints: Vec<_> = free.keys().cloned().collect();
         for outpoint in outpoints {
             free.remove(&outpoint).unwrap();
         }
-        assert_eq!(free, FreeCoins::default(), "no sum is left");
+        assert_eq!(free, FreeUtxos::default(), "no sum is left");
     }
 
     #[test]
     fn utxos_are_in_the_order_of_their_amounts() {
-        let mut free = FreeCoins::default();
+        let mut free = FreeUtxos::default();
         for units in [5, 9, 1, 7] {
             free.insert(coin(units)).unwrap();
         }
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn a_utxo_that_is_inserted_twice_counts_once() {
-        let mut free = FreeCoins::default();
+        let mut free = FreeUtxos::default();
         free.insert(coin(5)).unwrap();
         assert_eq!(free.insert(coin(5)), None);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(5));

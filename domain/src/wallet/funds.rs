@@ -7,7 +7,7 @@ use super::{
         BalanceReleased, BalanceSpent, OutPoint, ReservationRestored, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
     },
-    free_coins::FreeCoins,
+    free_coins::FreeUtxos,
 };
 use crate::{
     Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
@@ -26,7 +26,7 @@ pub enum Funds {
 /// The final UTXOs of a wallet.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UtxoSet {
-    pub free: FreeCoins,
+    pub free: FreeUtxos,
     /// The UTXOs that only this transfer can spend.
     pub reserved: BTreeMap<TransferId, BTreeMap<OutPoint, Utxo>>,
     /// UTXOs that a reorganisation removed while they were reserved or spent. If the chain has them
@@ -38,7 +38,7 @@ pub struct UtxoSet {
 /// other.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum SingleUse {
+pub enum ConflictKey {
     Output(OutPoint),
     /// A nonce of the wallet's account.
     Nonce(u64),
@@ -79,19 +79,20 @@ impl Funds {
 
     /// Whether exactly this is reserved for the transfer: the same UTXOs with the same amounts, or at
     /// least this amount of native coins, with the same account nonce if the network has them.
-    pub fn has_reserved(&self, id: TransferId, takes: &BTreeMap<SingleUse, Amount>) -> bool {
+    pub fn has_reserved(&self, id: TransferId, takes: &BTreeMap<ConflictKey, Amount>) -> bool {
         match self {
             Self::Coins(coins) => coins.reserved.get(&id).is_some_and(|reservation| {
-                let output = |coin: &Utxo| (SingleUse::Output(coin.outpoint.clone()), coin.amount);
+                let output =
+                    |coin: &Utxo| (ConflictKey::Output(coin.outpoint.clone()), coin.amount);
                 reservation.values().map(output).collect::<BTreeMap<_, _>>() == *takes
             }),
             Self::Balance(balance) => balance.reserved.get(&id).is_some_and(|reservation| {
-                let is_reserved = |used: &SingleUse| match used {
-                    SingleUse::Nonce(nonce) => reservation.account_nonce == Some(*nonce),
-                    SingleUse::Receipt(_) | SingleUse::Transaction(_) => {
+                let is_reserved = |used: &ConflictKey| match used {
+                    ConflictKey::Nonce(nonce) => reservation.account_nonce == Some(*nonce),
+                    ConflictKey::Receipt(_) | ConflictKey::Transaction(_) => {
                         reservation.account_nonce.is_none()
                     }
-                    SingleUse::Output(_) => false,
+                    ConflictKey::Output(_) => false,
                 };
                 let amount =
                     takes.iter().find(|(used, _)| is_reserved(used)).map(|(_, amount)| amount);

@@ -12,9 +12,9 @@ mod tier;
 pub use addresses::Addresses;
 pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
-pub use free_coins::FreeCoins;
+pub use free_coins::FreeUtxos;
 pub(crate) use funds::tokens_in;
-pub use funds::{Funds, SingleUse, SpentFunds, UtxoSet};
+pub use funds::{ConflictKey, Funds, SpentFunds, UtxoSet};
 pub use tier::{ParticipantCounts, Tier};
 
 use crate::{
@@ -200,7 +200,7 @@ impl ActiveWallet {
     fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let balance = self.funds.balance()?;
         let network = self.network;
-        let has_nonces = network.funds() == FundsModel::Nonces;
+        let has_nonces = network.funds() == FundsModel::AccountWithNonce;
         if has_nonces != reserved.account_nonce.is_some() {
             let reason = if has_nonces {
                 format!("every transaction on {network} has an account nonce")

@@ -132,7 +132,7 @@ pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
             Some(mine) => mine.keys().cloned().collect(),
             None => coins.free.keys().take(1).cloned().collect(),
         }),
-        Funds::Balance(_) if network.funds() != FundsModel::Nonces => {
+        Funds::Balance(_) if network.funds() != FundsModel::AccountWithNonce => {
             Spends::Balance { own_pays_fee: false }
         }
         Funds::Balance(balance) => Spends::AccountNonce(match balance.reserved.get(&transfer) {

@@ -265,7 +265,7 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
     }
 }
 
-fn call_off(person: PersonId) -> Command {
+fn on_abort(person: PersonId) -> Command {
     Command::CancelTransfer { transfer: transfer(1), person }
 }
 
@@ -274,8 +274,8 @@ fn call_off(person: PersonId) -> Command {
 fn only_its_maker_calls_off_an_approved_payment() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(call_off(ANN), ErrorCode::NotTheMaker);
-    let events = ledger.execute(call_off(MAKER)).unwrap();
+    ledger.refused(on_abort(ANN), ErrorCode::NotTheMaker);
+    let events = ledger.execute(on_abort(MAKER)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
     assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
 }
@@ -285,5 +285,5 @@ fn only_its_maker_calls_off_an_approved_payment() {
 fn a_payment_with_an_attempt_cannot_be_called_off() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.refused(call_off(MAKER), ErrorCode::TransferState);
+    ledger.refused(on_abort(MAKER), ErrorCode::TransferState);
 }

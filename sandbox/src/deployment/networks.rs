@@ -219,14 +219,16 @@ impl Networks {
 
     pub fn mine(&self, network: Network, blocks: u32) {
         match network.funds() {
-            FundsModel::Outputs if network == Emulator::NETWORK => self.cardano().mine(blocks),
-            FundsModel::Plain => self.solana().mine(blocks),
-            FundsModel::Expiring => self.tron().mine(blocks),
+            FundsModel::Utxo if network == Emulator::NETWORK => self.cardano().mine(blocks),
+            FundsModel::AccountWithMarker => self.solana().mine(blocks),
+            FundsModel::AccountWithExpiry => self.tron().mine(blocks),
             // A payment there is final at once.
-            FundsModel::Pooled => {}
-            FundsModel::Nonces if network == Devnet::NETWORK => self.starknet().mine(blocks),
-            FundsModel::Nonces => self.ethereum.mine(blocks),
-            FundsModel::Outputs => drop(self.utxo(network).mine(blocks)),
+            FundsModel::NodeBalance => {}
+            FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
+                self.starknet().mine(blocks)
+            }
+            FundsModel::AccountWithNonce => self.ethereum.mine(blocks),
+            FundsModel::Utxo => drop(self.utxo(network).mine(blocks)),
         }
     }
 

@@ -14,7 +14,7 @@ const GENESIS = '0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e220
 const MATURITY = 100;
 const SUBSIDY = 5_000_000_000n;
 /// For each byte, in satoshis.
-const LEAST_FEE = 1n;
+const MIN_FEE = 1n;
 
 const vm = L.createVirtualMachineBCH(true); // true: also the rules of relay
 const blocks = [];
@@ -50,7 +50,7 @@ function accept({ id, raw, content }) {
   if (spent.some((one) => one.isCoinbase && !isMature(one))) fail(-26, 'bad-txns-premature-spend-of-coinbase (code 16)');
   const verdict = vm.verify({ sourceOutputs: spent, transaction: content });
   if (verdict !== true) fail(-26, `mandatory-script-verify-flag-failed (${verdict}) (code 16)`);
-  if (sum(spent) - sum(content.outputs) < LEAST_FEE * BigInt(raw.length)) fail(-26, 'min relay fee not met (code 66)');
+  if (sum(spent) - sum(content.outputs) < MIN_FEE * BigInt(raw.length)) fail(-26, 'min relay fee not met (code 66)');
   pool.set(id, { id, raw, content });
   return id;
 }

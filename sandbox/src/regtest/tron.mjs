@@ -31,7 +31,7 @@ const state = evm.stateManager;
 const sha = (bytes) => createHash('sha256').update(bytes).digest();
 const hex = (bytes) => Buffer.from(bytes).toString('hex');
 const lower = (address) => TronWeb.address.toHex(address).toLowerCase();
-const spell = (address) => TronWeb.address.fromHex(address);
+const encode = (address) => TronWeb.address.fromHex(address);
 const inEvm = (address) => createAddressFromString(`0x${address.slice(2)}`);
 
 let balances = new Map([[FAUCET, 10n ** 15n]]);
@@ -174,7 +174,7 @@ const find = (id, chain) => {
 const solid = () => blocks.slice(0, blocks.indexOf(final()) + 1);
 
 function shown({ id, raw, kind, value, failed }, visible) {
-  const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? spell(of) : of]));
+  const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? encode(of) : of]));
   const contract = [{ parameter: { value: spelt, type_url: `type.googleapis.com/protocol.${kind}` }, type: kind }];
   return { ret: [{ contractRet: failed ? 'REVERT' : 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw };
 }
@@ -230,7 +230,7 @@ const methods = {
     const { createdAddress } = await run(FAUCET, null, code, 30_000_000n);
     const address = `41${createdAddress.toString().slice(2)}`;
     contracts.add(address);
-    return spell(address);
+    return encode(address);
   },
   payToken: (token, owner, units) => others(async () => {
     const data = `a9059cbb${word(owner)}${BigInt(units).toString(16).padStart(64, '0')}`;

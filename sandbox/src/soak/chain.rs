@@ -13,11 +13,11 @@ pub(super) type Paid = BTreeMap<u128, u32>;
 
 pub(super) fn paid(networks: &Networks, wallet: &SoakWallet) -> Paid {
     match wallet.custody.network.funds() {
-        FundsModel::Outputs => coins(networks, wallet),
-        FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+        FundsModel::Utxo => coins(networks, wallet),
+        FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry | FundsModel::NodeBalance => {
             unreachable!("no test runs there")
         }
-        FundsModel::Nonces => ether(networks, wallet),
+        FundsModel::AccountWithNonce => ether(networks, wallet),
     }
 }
 

@@ -180,7 +180,7 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
     if spent < sum {
         broken.push(format!("{}: {sum} was paid, but the balance fell by {spent}", wallet.name));
     }
-    if wallet.custody.network.funds() == strongroom_domain::FundsModel::Nonces {
+    if wallet.custody.network.funds() == strongroom_domain::FundsModel::AccountWithNonce {
         let held = chain::balance(&strongroom.networks, wallet);
         if held != available {
             broken.push(format!("{}: the chain has {held}, the ledger {available}", wallet.name));

@@ -148,14 +148,14 @@ fn wallet(strongroom: &Deployment, network: Network, key: String) -> Custody {
 /// Pays one UTXO for each withdrawal, or enough ether for all, and returns the account's balance.
 fn fund(strongroom: &Deployment, custody: &Custody, count: usize) -> u128 {
     let funds = match custody.network.funds() {
-        FundsModel::Outputs => {
+        FundsModel::Utxo => {
             coins(strongroom, custody, COIN, count);
             u128::from(COIN) * u128::try_from(count).expect("a number")
         }
-        FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+        FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry | FundsModel::NodeBalance => {
             unreachable!("no test runs there")
         }
-        FundsModel::Nonces => {
+        FundsModel::AccountWithNonce => {
             let (deposit, _, _) = amounts(custody.network);
             let funds = deposit * 100;
             strongroom.networks.ethereum.fund(&custody.address, funds);

@@ -63,7 +63,7 @@ impl Job for Lists {
     /// Enough for the largest file.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Label;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<Label> {
         self.custody.read(needed_lists)

@@ -369,7 +369,7 @@ impl Job for NameWatch {
     const NAME: &'static str = "names";
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = NameItem;
-    type Memory = ListProgress;
+    type Scratch = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
         let people = self.desk.tray(NEW_NAMES_FOLDER).scan().into_iter().map(NameItem::New);

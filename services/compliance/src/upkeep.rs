@@ -344,7 +344,7 @@ impl Job for PersonalDataJob {
     /// A token or Vault may have hundreds of old keys.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Task;
-    type Memory = UpkeepProgress;
+    type Scratch = UpkeepProgress;
 
     fn items(&self) -> Vec<Task> {
         vec![Task::Keys, Task::Retention, Task::Requests, Task::Journal]

@@ -12,7 +12,7 @@ pub(super) struct Replicas(pub(super) Bus);
 impl Job for Replicas {
     const NAME: &'static str = "replicas";
     type Item = &'static str;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<&'static str> {
         vec!["database"]

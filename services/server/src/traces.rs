@@ -75,7 +75,7 @@ struct TraceSpan {
 impl Job for Traces {
     const NAME: &'static str = "traces";
     type Item = &'static str;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<&'static str> {
         vec![ITEM]

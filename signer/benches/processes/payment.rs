@@ -60,11 +60,13 @@ impl Cluster {
         self.ledger.run(Command::RecordSigned { transfer, signed });
         let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
         let fee = match wallet.network.funds() {
-            FundsModel::Outputs => FEE,
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+            FundsModel::Utxo => FEE,
+            FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance => {
                 unreachable!("no test runs there")
             }
-            FundsModel::Nonces => 21_000 * GAS_PRICE,
+            FundsModel::AccountWithNonce => 21_000 * GAS_PRICE,
         };
         let paid = request.intent.amount;
         let fee = Amount::new(fee);

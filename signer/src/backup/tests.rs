@@ -157,7 +157,7 @@ fn a_backup_needs_at_least_two_officers() {
 fn only_keys_held_as_shares_are_backed_up_in_pieces() {
     for protocol in Protocol::ALL {
         let refusal = split(protocol, &scalar([1; 32]), 3, 2).err();
-        let in_shares = matches!(protocol.scheme(), strongroom_domain::key::KeyScheme::Shares);
+        let in_shares = matches!(protocol.scheme(), strongroom_domain::key::KeyScheme::Threshold);
         let wanted = if in_shares { None } else { Some(BackupError::Protocol(protocol)) };
         assert_eq!(refusal, wanted);
     }

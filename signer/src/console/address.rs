@@ -63,7 +63,7 @@ fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<V
         let token_key = token.run(move |token| token.public_key(kind, key.0))?;
         return Ok(token_key.public.to_bytes().0);
     }
-    if protocol.scheme() != KeyScheme::Shares {
+    if protocol.scheme() != KeyScheme::Threshold {
         return Err(
             format!("a signer can't show the addresses of a {} key", protocol.name()).into()
         );

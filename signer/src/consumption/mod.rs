@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, charter::LogResumed,
-    protocol::SignedHead, wallet::SingleUse,
+    protocol::SignedHead, wallet::ConflictKey,
 };
 
 use crate::{
@@ -80,7 +80,7 @@ pub struct Consumed {
     pub unsigned: Bytes,
     /// The UTXOs, nonce or new account that the attempt uses. Another attempt must share one of them, or
     /// wait until this one has expired.
-    pub uses: BTreeSet<SingleUse>,
+    pub uses: BTreeSet<ConflictKey>,
     /// `None` if the attempt never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
-    wallet::SingleUse,
+    wallet::ConflictKey,
 };
 use uuid::Uuid;
 
@@ -23,7 +23,7 @@ fn head(position: u64) -> Head {
 fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee: u64) -> Consumed {
     let transfer = TransferId(Uuid::from_u128(transfer));
     let unsigned = Bytes([nonce.to_be_bytes(), max_fee.to_be_bytes()].concat());
-    let uses = [SingleUse::Nonce(nonce)].into();
+    let uses = [ConflictKey::Nonce(nonce)].into();
     Consumed { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
 }
 

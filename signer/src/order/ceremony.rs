@@ -10,7 +10,7 @@ use strongroom_domain::{
     statement,
 };
 
-use super::{OrderError, Signer, logged_key, not_a_participant, refuse};
+use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
 use crate::{evidence::RequiredPositions, sealing::SealingPublic};
 
 impl Signer {
@@ -21,7 +21,7 @@ impl Signer {
         &self,
         key: KeyId,
         position: impl FnOnce(&RequiredPositions, KeyId) -> u64,
-    ) -> Result<(Ceremony, u16), OrderError> {
+    ) -> Result<(Ceremony, u16), SignerRequestError> {
         let mut follower = self.follower_mut();
         // Written to disk first, so that the log can't differ after a crash.
         follower.commit()?;
@@ -42,7 +42,7 @@ impl Signer {
         key: KeyId,
         public_key: Bytes,
         package: Bytes,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let log = self.follower().audited()?.state().charter.in_force()?.log;
         let text = statement::confirmation(log, key, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
@@ -52,7 +52,10 @@ impl Signer {
     }
 
     /// The public key in the charter for messages to a signer.
-    pub(super) fn sealing_key(&self, signer: SignerId) -> Result<SealingPublic, OrderError> {
+    pub(super) fn sealing_key(
+        &self,
+        signer: SignerId,
+    ) -> Result<SealingPublic, SignerRequestError> {
         let follower = self.follower();
         let charter = follower.audited()?.state().charter.in_force()?;
         let Some(enrolled) = charter.signers.get(&signer) else {
@@ -60,6 +63,6 @@ impl Signer {
             return refuse(ErrorCode::SignerState, reason);
         };
         SealingPublic::from_bytes(enrolled.sealing_key.as_slice())
-            .map_err(|error| OrderError::Corrupt(error.to_string(), Some(signer)))
+            .map_err(|error| SignerRequestError::Corrupt(error.to_string(), Some(signer)))
     }
 }

@@ -17,7 +17,7 @@ use strongroom_domain::{
 use strongroom_secrets::{Secret, sync_directory};
 
 use super::{
-    OrderError, Signer, corrupt,
+    Signer, SignerRequestError, corrupt,
     messages::{SessionContext, unique_session_id},
     refuse, unavailable,
 };
@@ -96,12 +96,12 @@ impl Ceremonies {
     /// Finds a ceremony, or begins one.
     fn get(&mut self, work: SessionPurpose) -> Arc<Mutex<RunningCeremony>> {
         if self.running.len() >= MAX_CEREMONIES && !self.running.contains_key(&work) {
-            let least_needed = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
+            let min_needed = self.running.iter().min_by_key(|(_, (begun, ceremony))| {
                 // A locked ceremony is in use.
                 let is_over = ceremony.try_lock().is_ok_and(|ceremony| ceremony.is_over());
                 (!is_over, *begun)
             });
-            if let Some(work) = least_needed.map(|(work, _)| *work) {
+            if let Some(work) = min_needed.map(|(work, _)| *work) {
                 self.running.remove(&work);
             }
         }
@@ -130,7 +130,7 @@ impl Signer {
         key: KeyId,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let position = if round == 1 {
             RequiredPositions::for_ceremony_start
         } else {
@@ -173,8 +173,8 @@ impl Signer {
         task: &CeremonyTask,
         round: u16,
         encrypted: &[PrivateMessage],
-        start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), OrderError>,
-    ) -> Result<CeremonyProgress, OrderError> {
+        start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), SignerRequestError>,
+    ) -> Result<CeremonyProgress, SignerRequestError> {
         let ceremony = self.ceremonies().get(task.work);
         // Orders of the same ceremony wait for each other. Other ceremonies continue.
         let mut ceremony = ceremony.lock().unwrap_or_else(PoisonError::into_inner);
@@ -248,7 +248,7 @@ impl Signer {
         previous: Box<dyn Round>,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<RoundOutcome, OrderError> {
+    ) -> Result<RoundOutcome, SignerRequestError> {
         let messages = self.ceremony_messages(task, round.saturating_sub(1), encrypted, &*previous);
         let (broadcasts, private_messages) = match messages {
             Ok(messages) => messages,
@@ -266,7 +266,10 @@ impl Signer {
     }
 
     /// The share if it is on disk already, because the order is a repeated one.
-    fn stored_share(&self, task: &CeremonyTask) -> Result<Option<Arc<dyn KeyShare>>, OrderError> {
+    fn stored_share(
+        &self,
+        task: &CeremonyTask,
+    ) -> Result<Option<Arc<dyn KeyShare>>, SignerRequestError> {
         if !task.share_name.path(&self.directory).exists() {
             return Ok(None);
         }
@@ -287,7 +290,7 @@ impl Signer {
         task: &CeremonyTask,
         ceremony: &mut RunningCeremony,
         share: Arc<dyn KeyShare>,
-    ) -> Result<CeremonyProgress, OrderError> {
+    ) -> Result<CeremonyProgress, SignerRequestError> {
         let protocol = task.protocol.protocol();
         if let Err(error) = task.share_name.store(&self.sealer, &self.directory, protocol, &*share)
         {
@@ -306,7 +309,7 @@ impl Signer {
         round: u16,
         encrypted: &[PrivateMessage],
         waiting: &dyn Round,
-    ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), OrderError> {
+    ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), SignerRequestError> {
         let expected = waiting.expected_senders();
         let broadcasts = if expected.broadcasts.is_empty() {
             Some(ByParticipant::new())
@@ -339,8 +342,8 @@ pub(super) fn threshold_protocol(
 /// There is a share of this epoch, although this signer hasn't begun the ceremony according to the
 /// log. So the share is from before the log was resumed, and other signers may have shares that
 /// nobody agreed to.
-fn from_abandoned_log(epoch: u32) -> OrderError {
-    OrderError::Unavailable(format!(
+fn from_abandoned_log(epoch: u32) -> SignerRequestError {
+    SignerRequestError::Unavailable(format!(
         "this signer has a share of epoch {epoch} from before the log was resumed: retry the \
          change, which then gets the next epoch"
     ))
@@ -357,8 +360,11 @@ pub(super) enum CeremonyProgress {
 
 /// Converts an error of a ceremony. All its messages are encrypted or in the log, so a cheater can
 /// be named. But broadcasts aren't signed, and the server could forge one, so nobody is banned.
-pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -> OrderError {
-    let refused = |rule| OrderError::Refused(Refusal::new(rule, error.to_string()));
+pub(super) fn ceremony_error(
+    error: &RoundError,
+    context: &SessionContext<'_>,
+) -> SignerRequestError {
+    let refused = |rule| SignerRequestError::Refused(Refusal::new(rule, error.to_string()));
     match error {
         RoundError::WrongSenders => refused(ErrorCode::SignerProtocol),
         RoundError::Invalid(_) => refused(ErrorCode::CeremonyPlan),
@@ -368,7 +374,7 @@ pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -
         | RoundError::Failed(_)
         | RoundError::Damaged(_) => {
             let culprit = error.culprit().and_then(|number| context.signer(number));
-            OrderError::Corrupt(error.to_string(), culprit)
+            SignerRequestError::Corrupt(error.to_string(), culprit)
         }
     }
 }

@@ -12,7 +12,7 @@ use strongroom_domain::{
 };
 
 use super::{
-    OrderError, Signer,
+    Signer, SignerRequestError,
     ceremony_rounds::{
         CeremonyProgress, CeremonyTask, NO_SESSION, ceremony_error, threshold_protocol,
     },
@@ -65,7 +65,7 @@ impl Signer {
         epoch: u32,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let own_change = self.approved_change(key, epoch, round)?;
         let protocol = threshold_protocol(own_change.active.plan.protocol)?;
         let task = CeremonyTask {
@@ -87,7 +87,7 @@ impl Signer {
         &self,
         own_change: &OwnChange,
         task: &CeremonyTask,
-    ) -> Result<(Box<dyn Round>, RoundOutput), OrderError> {
+    ) -> Result<(Box<dyn Round>, RoundOutput), SignerRequestError> {
         let plan = own_change.plan();
         let public_key_package = own_change.active.public_package.as_slice();
         let start = |input: CeremonyInput<'_>| {
@@ -109,7 +109,12 @@ impl Signer {
     /// The change of a key's shares. Fails unless the log shows it approved with this signer, no
     /// participant is quarantined, and enough witnesses have cosigned the entry that the order
     /// relies on.
-    fn approved_change(&self, key: KeyId, epoch: u32, round: u16) -> Result<OwnChange, OrderError> {
+    fn approved_change(
+        &self,
+        key: KeyId,
+        epoch: u32,
+        round: u16,
+    ) -> Result<OwnChange, SignerRequestError> {
         let mut follower = self.follower_mut();
         // Written to disk first, so that the log can't differ after a crash.
         follower.commit()?;

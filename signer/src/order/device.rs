@@ -12,28 +12,28 @@ use strongroom_keystore::pkcs11::{HsmError, HsmKey, KeyKind, TimedHsm, possessio
 use strongroom_vault::{Vault, VaultError};
 
 use super::{
-    OrderError, Signer, corrupt, logged_key, not_a_participant, refuse,
+    Signer, SignerRequestError, corrupt, logged_key, not_a_participant, refuse,
     restoring::require_not_restoring, unavailable,
 };
 use crate::evidence::RequiredPositions;
 
 impl Signer {
-    pub(super) fn token(&self) -> Result<&TimedHsm, OrderError> {
+    pub(super) fn token(&self) -> Result<&TimedHsm, SignerRequestError> {
         let reason = "this signer has no token: add [token] to signer.toml";
         self.token.as_ref().ok_or_else(|| unavailable(reason))
     }
 
-    fn vault(&self) -> Result<&Vault, OrderError> {
+    fn vault(&self) -> Result<&Vault, SignerRequestError> {
         let reason = "this signer has no Vault: add [vault] to signer.toml";
         self.vault.as_deref().ok_or_else(|| unavailable(reason))
     }
 
     /// Creates the key if this signer is the first participant, or finds the one that the first created. Each signer
     /// tries the key before confirming it.
-    pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
+    pub(super) fn begin_ceremony(&self, key: KeyId) -> Result<SignerResponse, SignerRequestError> {
         let (ceremony, _) = self.approved_ceremony(key, RequiredPositions::for_ceremony_start)?;
         let protocol = ceremony.plan.protocol;
-        if protocol.scheme() != KeyScheme::Whole {
+        if protocol.scheme() != KeyScheme::SingleKey {
             let reason = format!("{} keys are generated in rounds", protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
@@ -64,7 +64,7 @@ impl Signer {
         &self,
         key: KeyId,
         kind: KeyKind,
-    ) -> Result<HsmKey, OrderError> {
+    ) -> Result<HsmKey, SignerRequestError> {
         let label = key_name(key);
         Ok(self.token()?.run(move |token| match token.generate(kind, key.0, &label) {
             // An earlier call created the key, but its answer was lost.
@@ -73,7 +73,7 @@ impl Signer {
         })?)
     }
 
-    fn find_in_token(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, OrderError> {
+    fn find_in_token(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, SignerRequestError> {
         match self.token()?.run(move |token| token.public_key(kind, key.0)) {
             Err(HsmError::KeyMissing { id }) => Err(unavailable(format!(
                 "the token has no private key with the id {id} yet: copy it from the token that \
@@ -83,7 +83,11 @@ impl Signer {
         }
     }
 
-    fn create_or_find_in_vault(&self, key: KeyId, is_creator: bool) -> Result<Bytes, OrderError> {
+    fn create_or_find_in_vault(
+        &self,
+        key: KeyId,
+        is_creator: bool,
+    ) -> Result<Bytes, SignerRequestError> {
         let vault = self.vault()?;
         let name = key_name(key);
         let public = if is_creator { vault.make_ed25519(&name)? } else { vault.ed25519(&name)? };
@@ -92,15 +96,15 @@ impl Signer {
     }
 
     /// Checks that this signer can use a key now. A device signs a challenge, and a file is decrypted.
-    pub(super) fn probe(&self, key: KeyId) -> Result<SignerResponse, OrderError> {
+    pub(super) fn probe(&self, key: KeyId) -> Result<SignerResponse, SignerRequestError> {
         let active = logged_key(self.follower().audited()?.state(), key)?.active()?.clone();
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         // A signer that can't write its journal can't sign, whatever its keys can do.
         self.consumptions.check_writable()?;
         match active.plan.protocol.scheme() {
-            KeyScheme::Whole => drop(self.sign_in_device(&active, challenge(key))?),
-            KeyScheme::Cosigners => self.probe_cosigner(&active)?,
-            KeyScheme::Shares => {
+            KeyScheme::SingleKey => drop(self.sign_in_device(&active, challenge(key))?),
+            KeyScheme::Multisig => self.probe_cosigner(&active)?,
+            KeyScheme::Threshold => {
                 require_not_restoring(&active, self.id)?;
                 self.share(&active)?;
             }
@@ -113,7 +117,7 @@ impl Signer {
         &self,
         active: &ActiveKey,
         message: Vec<u8>,
-    ) -> Result<Bytes, OrderError> {
+    ) -> Result<Bytes, SignerRequestError> {
         let key = active.plan.key;
         if active.plan.protocol != Protocol::VaultEd25519 {
             let public = DevicePublicKey::parse(active.plan.protocol, &active.public_key);
@@ -131,7 +135,11 @@ impl Signer {
         Ok(Bytes(vault.sign_ed25519(&name, &public, &message)?.to_vec()))
     }
 
-    pub(super) fn sign_in_token(&self, key: HsmKey, message: Vec<u8>) -> Result<Bytes, OrderError> {
+    pub(super) fn sign_in_token(
+        &self,
+        key: HsmKey,
+        message: Vec<u8>,
+    ) -> Result<Bytes, SignerRequestError> {
         Ok(Bytes(self.token()?.run(move |token| token.sign(&key, &message))?))
     }
 }
@@ -146,7 +154,7 @@ pub(super) fn challenge(key: KeyId) -> Vec<u8> {
     possession_digest(key.0, &rand::random()).to_vec()
 }
 
-impl From<HsmError> for OrderError {
+impl From<HsmError> for SignerRequestError {
     fn from(error: HsmError) -> Self {
         let is_damaged = matches!(
             error,
@@ -159,7 +167,7 @@ impl From<HsmError> for OrderError {
     }
 }
 
-impl From<VaultError> for OrderError {
+impl From<VaultError> for SignerRequestError {
     fn from(error: VaultError) -> Self {
         use VaultError::{Refused, Unsuitable, WrongSignature};
         // A missing key doesn't count, because it may be in another Vault than the one that answers now.

@@ -12,7 +12,7 @@ use strongroom_domain::{
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{OrderError, Signer, refuse, unavailable};
+use super::{Signer, SignerRequestError, refuse, unavailable};
 use crate::{sealing::MessageContext, threshold::ByParticipant};
 
 const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
@@ -96,7 +96,7 @@ impl Signer {
         context: &SessionContext<'_>,
         round: u16,
         messages: &ByParticipant<Secret>,
-    ) -> Result<Vec<PrivateMessage>, OrderError> {
+    ) -> Result<Vec<PrivateMessage>, SignerRequestError> {
         let purpose = context.purpose();
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
@@ -124,7 +124,7 @@ impl Signer {
         context: &SessionContext<'_>,
         round: u16,
         encrypted: &[PrivateMessage],
-    ) -> Result<ByParticipant<Secret>, OrderError> {
+    ) -> Result<ByParticipant<Secret>, SignerRequestError> {
         let purpose = context.purpose();
         let mut decrypted = ByParticipant::new();
         for PrivateMessage { sender, receiver, ciphertext } in encrypted {

@@ -65,7 +65,7 @@ const SESSION_BYTES: usize = 16;
 
 /// The reason why an order was not carried out.
 #[derive(Debug)]
-enum OrderError {
+enum SignerRequestError {
     Refused(Refusal),
     /// Try again later.
     Unavailable(String),
@@ -205,7 +205,9 @@ impl Signer {
             SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),
             SignerRequest::Read { after } => {
                 let entries = self.follower_mut().entries_after(after);
-                entries.map(|entries| SignerResponse::Entries { entries }).map_err(OrderError::from)
+                entries
+                    .map(|entries| SignerResponse::Entries { entries })
+                    .map_err(SignerRequestError::from)
             }
             SignerRequest::BeginCeremony { key } => self.begin_ceremony(key),
             SignerRequest::Abstain { transfer } => self.abstain(transfer),
@@ -223,15 +225,15 @@ impl Signer {
         };
         match result {
             Ok(reply) => reply,
-            Err(OrderError::Refused(refusal)) => {
+            Err(SignerRequestError::Refused(refusal)) => {
                 tracing::warn!(rule = %refusal.rule, reason = %refusal.reason, "refused an order");
                 SignerResponse::Refused(refusal)
             }
-            Err(OrderError::Unavailable(reason)) => {
+            Err(SignerRequestError::Unavailable(reason)) => {
                 tracing::warn!(%reason, "can't carry out an order now");
                 SignerResponse::Unavailable { reason }
             }
-            Err(OrderError::Corrupt(reason, culprit)) => {
+            Err(SignerRequestError::Corrupt(reason, culprit)) => {
                 // The server repeats its order every few seconds, so the same problem is logged only once.
                 let mut last_problem =
                     self.last_logged_problem.lock().unwrap_or_else(PoisonError::into_inner);
@@ -249,7 +251,7 @@ impl Signer {
         &self,
         work: SessionPurpose,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let RoundMessages { round, encrypted, .. } = messages;
         match work {
             SessionPurpose::Ceremony { key } if self.is_multisig(key) => {
@@ -288,7 +290,7 @@ impl Signer {
         &self,
         entries: &[LogEntry],
         signed_head: Option<SignedHead>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let mut follower = self.follower_mut();
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);
@@ -317,7 +319,7 @@ impl Signer {
 
     /// Checks that a key share could be encrypted now. A round that uses up secrets calls this first, because they
     /// would be lost if the share couldn't be stored.
-    fn require_encryption(&self) -> Result<(), OrderError> {
+    fn require_encryption(&self) -> Result<(), SignerRequestError> {
         let sealed = self.sealer.seal("strongroom/probe", b"");
         sealed.map(drop).map_err(unavailable)
     }
@@ -363,25 +365,25 @@ impl Signer {
     }
 }
 
-fn refuse<T>(rule: ErrorCode, reason: impl Into<String>) -> Result<T, OrderError> {
-    Err(OrderError::Refused(Refusal::new(rule, reason)))
+fn refuse<T>(rule: ErrorCode, reason: impl Into<String>) -> Result<T, SignerRequestError> {
+    Err(SignerRequestError::Refused(Refusal::new(rule, reason)))
 }
 
-fn unavailable(reason: impl Display) -> OrderError {
-    OrderError::Unavailable(reason.to_string())
+fn unavailable(reason: impl Display) -> SignerRequestError {
+    SignerRequestError::Unavailable(reason.to_string())
 }
 
 /// A fault that is proven against nobody.
-fn corrupt(reason: impl Display) -> OrderError {
-    OrderError::Corrupt(reason.to_string(), None)
+fn corrupt(reason: impl Display) -> SignerRequestError {
+    SignerRequestError::Corrupt(reason.to_string(), None)
 }
 
 /// Each signature is verified before it is returned.
-fn invalid_signature(error: impl Display) -> OrderError {
+fn invalid_signature(error: impl Display) -> SignerRequestError {
     corrupt(format!("this signer's own signature is invalid: {error}"))
 }
 
-fn raw_signature(signature: &Bytes) -> Result<[u8; 64], OrderError> {
+fn raw_signature(signature: &Bytes) -> Result<[u8; 64], SignerRequestError> {
     signature.array().ok_or_else(|| invalid_signature("it doesn't have 64 bytes"))
 }
 
@@ -399,13 +401,13 @@ fn not_a_participant() -> Refusal {
     Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a participant of that key")
 }
 
-impl From<Refusal> for OrderError {
+impl From<Refusal> for SignerRequestError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<FollowError> for OrderError {
+impl From<FollowError> for SignerRequestError {
     fn from(error: FollowError) -> Self {
         match error {
             FollowError::Refused(refusal) => Self::Refused(refusal),
@@ -417,7 +419,7 @@ impl From<FollowError> for OrderError {
     }
 }
 
-impl From<ShareError> for OrderError {
+impl From<ShareError> for SignerRequestError {
     fn from(error: ShareError) -> Self {
         let reason = format!("can't use this signer's key share: {error}");
         match error {
@@ -429,14 +431,14 @@ impl From<ShareError> for OrderError {
     }
 }
 
-impl From<JournalError> for OrderError {
+impl From<JournalError> for SignerRequestError {
     fn from(error: JournalError) -> Self {
         // Nothing was signed, but this process can't write its journal any more.
         Self::Unavailable(error.to_string())
     }
 }
 
-impl From<AbstainError> for OrderError {
+impl From<AbstainError> for SignerRequestError {
     fn from(error: AbstainError) -> Self {
         match error {
             AbstainError::Refused(refusal) => Self::Refused(refusal),

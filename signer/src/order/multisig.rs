@@ -8,7 +8,7 @@ use strongroom_chains::{
     bitcoin::Chain,
     bitcoin::multisig::{
         CosignerSet, InputPayload, KeyExpression, PartialSignatures, ScriptType, UnsignedTx,
-        shape_of,
+        script_type,
     },
     spend_proof::{digest, verify_cosigner},
 };
@@ -21,8 +21,8 @@ use strongroom_domain::{
 use strongroom_keystore::pkcs11::{HsmKey, KeyKind};
 
 use super::{
-    OrderError, Signer, corrupt, device::challenge, invalid_signature, raw_signature, refuse,
-    unavailable,
+    Signer, SignerRequestError, corrupt, device::challenge, invalid_signature, raw_signature,
+    refuse, unavailable,
 };
 use crate::{check::CheckedAttempt, cosigner::Cosigner, evidence::RequiredPositions};
 
@@ -54,7 +54,7 @@ impl Signer {
         let audited = follower.audited();
         let logged_key = audited.ok().and_then(|audited| audited.state().keys.get(&key));
         let Some(Key::Ceremony(ceremony)) = logged_key else { return false };
-        shape_of(ceremony.plan.protocol).is_some()
+        script_type(ceremony.plan.protocol).is_some()
     }
 
     /// Does this signer's part of a multisig key's ceremony. In round 1 it publishes its own key,
@@ -63,14 +63,14 @@ impl Signer {
         &self,
         key: KeyId,
         round: u16,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let position = if round == 1 {
             RequiredPositions::for_ceremony_start
         } else {
             RequiredPositions::for_ceremony_rounds
         };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
-        let Some(shape) = shape_of(ceremony.plan.protocol) else {
+        let Some(shape) = script_type(ceremony.plan.protocol) else {
             return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
         };
         match round {
@@ -92,7 +92,7 @@ impl Signer {
         key: KeyId,
         shape: ScriptType,
         ceremony: &Ceremony,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let Some(published) = ceremony.rounds.get(&1) else {
             return refuse(
                 ErrorCode::SignerLogBehind,
@@ -120,7 +120,11 @@ impl Signer {
 
     /// Returns this signer's key for the descriptor, and creates it at the first call. It is in the
     /// token if there is one and the script uses ECDSA, or else in an encrypted file.
-    fn own_expression(&self, key: KeyId, shape: ScriptType) -> Result<KeyExpression, OrderError> {
+    fn own_expression(
+        &self,
+        key: KeyId,
+        shape: ScriptType,
+    ) -> Result<KeyExpression, SignerRequestError> {
         if self.uses_token(key, shape) {
             let token_key = self.generate_in_token(key, KeyKind::Secp256k1)?;
             let point = hex::encode(token_key.public.to_bytes().as_slice());
@@ -143,7 +147,11 @@ impl Signer {
     }
 
     /// This signer's place in the descriptor, and its key.
-    fn own_key(&self, key: KeyId, places: &CosignerSet) -> Result<(usize, OwnKey), OrderError> {
+    fn own_key(
+        &self,
+        key: KeyId,
+        places: &CosignerSet,
+    ) -> Result<(usize, OwnKey), SignerRequestError> {
         let not_a_cosigner =
             || Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a cosigner of that key");
         let place = *places.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
@@ -167,7 +175,7 @@ impl Signer {
     }
 
     /// Checks that this signer can use its key now.
-    pub(super) fn probe_cosigner(&self, active: &ActiveKey) -> Result<(), OrderError> {
+    pub(super) fn probe_cosigner(&self, active: &ActiveKey) -> Result<(), SignerRequestError> {
         let key = active.plan.key;
         // For a key in a file, it is enough that `own_key` opens it.
         if let (_, OwnKey::Token(token_key)) =
@@ -182,7 +190,7 @@ impl Signer {
     pub(super) fn cosign_payment(
         &self,
         checked: &CheckedAttempt,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let chain = Chain::for_network(checked.network).ok();
         let unsigned =
             chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
@@ -198,7 +206,7 @@ impl Signer {
         &self,
         active: &ActiveKey,
         unsigned: &UnsignedTx,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let places = CosignerSet::from_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
@@ -225,7 +233,7 @@ impl Signer {
         &self,
         sender: Sender<'_>,
         text: &str,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         self.sign_multisig(sender.key, &UnsignedTx::for_message(sender, text).map_err(corrupt)?)
     }
 
@@ -234,7 +242,7 @@ impl Signer {
         &self,
         active: &ActiveKey,
         statement: &str,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let epoch = active.epoch;
         let digest = digest(statement);
         let places = CosignerSet::from_key(active).map_err(corrupt)?;

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 
 use super::{
-    OrderError, RoundMessages, Signer, invalid_signature, logged_key, not_a_participant,
+    RoundMessages, Signer, SignerRequestError, invalid_signature, logged_key, not_a_participant,
     raw_signature, refuse, restoring::require_not_restoring,
 };
 use crate::evidence::RequiredPositions;
@@ -28,7 +28,7 @@ impl Signer {
         key: KeyId,
         epoch: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let refuse = |reason: String| Err(Refusal::new(ErrorCode::SignerKey, reason));
         let statement = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
@@ -44,7 +44,7 @@ impl Signer {
         let position = |evidence: &RequiredPositions| evidence.for_spend_proof(key);
         let (active, text) = self.key_to_prove(key, position, statement)?;
         match (active.plan.protocol.scheme(), messages.round) {
-            (KeyScheme::Shares, _) => {
+            (KeyScheme::Threshold, _) => {
                 let payload = payload(active.plan.protocol, epoch, &text);
                 self.prove_in_rounds(
                     &active,
@@ -53,13 +53,13 @@ impl Signer {
                     messages,
                 )
             }
-            (KeyScheme::Whole, 1) => {
+            (KeyScheme::SingleKey, 1) => {
                 let signatures = vec![self.sign_in_device(&active, digest(&text).to_vec())?];
                 verify_proof(&active, epoch, &text, &signatures).map_err(invalid_signature)?;
                 Ok(SignerResponse::Signatures { signatures })
             }
-            (KeyScheme::Cosigners, 1) => self.prove_as_cosigner(&active, &text),
-            (KeyScheme::Whole | KeyScheme::Cosigners, round) => refuse_round(&active, round),
+            (KeyScheme::Multisig, 1) => self.prove_as_cosigner(&active, &text),
+            (KeyScheme::SingleKey | KeyScheme::Multisig, round) => refuse_round(&active, round),
         }
     }
 
@@ -71,7 +71,7 @@ impl Signer {
         key: KeyId,
         epoch: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let statement = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
             let log = state.charter.in_force()?.log;
@@ -93,20 +93,20 @@ impl Signer {
         let form = strongroom_chains::messages(network).map_err(unsignable)?;
         let payload = form.message(sender, &text).map_err(unsignable)?.sign;
         match (active.plan.protocol.scheme(), messages.round) {
-            (KeyScheme::Shares, _) => self.prove_in_rounds(
+            (KeyScheme::Threshold, _) => self.prove_in_rounds(
                 &active,
                 SessionPurpose::Reserves { key, epoch },
                 payload,
                 messages,
             ),
-            (KeyScheme::Whole, 1) => {
+            (KeyScheme::SingleKey, 1) => {
                 let signature = self.sign_in_device(&active, payload.message)?;
                 form.assemble_message(sender, &text, &raw_signature(&signature)?)
                     .map_err(invalid_signature)?;
                 Ok(SignerResponse::Signatures { signatures: vec![signature] })
             }
-            (KeyScheme::Cosigners, 1) => self.cosign_message(sender, &text),
-            (KeyScheme::Whole | KeyScheme::Cosigners, round) => refuse_round(&active, round),
+            (KeyScheme::Multisig, 1) => self.cosign_message(sender, &text),
+            (KeyScheme::SingleKey | KeyScheme::Multisig, round) => refuse_round(&active, round),
         }
     }
 
@@ -117,7 +117,7 @@ impl Signer {
         key: KeyId,
         position: impl FnOnce(&RequiredPositions) -> u64,
         statement: impl FnOnce(&State, &ActiveKey) -> Result<T, Refusal>,
-    ) -> Result<(ActiveKey, T), OrderError> {
+    ) -> Result<(ActiveKey, T), SignerRequestError> {
         let mut follower = self.follower_mut();
         // Written to disk first, so that the log can't differ after a crash.
         follower.commit()?;
@@ -135,7 +135,7 @@ impl Signer {
     }
 }
 
-fn refuse_round(active: &ActiveKey, round: u16) -> Result<SignerResponse, OrderError> {
+fn refuse_round(active: &ActiveKey, round: u16) -> Result<SignerResponse, SignerRequestError> {
     let protocol = active.plan.protocol.name();
     refuse(ErrorCode::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
 }

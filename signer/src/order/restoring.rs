@@ -4,7 +4,7 @@
 use strongroom_domain::{SignerId, key::ActiveKey};
 use strongroom_secrets::Secret;
 
-use super::{OrderError, Signer, unavailable};
+use super::{Signer, SignerRequestError, unavailable};
 use crate::shares::{ShareError, ShareName};
 
 /// Whether a quorum has decided to restore the current share to this signer. It holds the key after
@@ -20,7 +20,7 @@ pub(super) fn is_restored_to(active: &ActiveKey, signer: SignerId) -> bool {
 pub(super) fn require_not_restoring(
     active: &ActiveKey,
     signer: SignerId,
-) -> Result<(), OrderError> {
+) -> Result<(), SignerRequestError> {
     let approved = active.change.as_ref().is_some_and(|change| change.approved);
     if approved && is_restored_to(active, signer) {
         let reason = "this signer's share is being restored from a backup: it can sign after the \
@@ -32,7 +32,7 @@ pub(super) fn require_not_restoring(
 
 impl Signer {
     /// The restored scalar with which this signer joins the change.
-    pub(super) fn restored_scalar(&self, active: &ActiveKey) -> Result<Secret, OrderError> {
+    pub(super) fn restored_scalar(&self, active: &ActiveKey) -> Result<Secret, SignerRequestError> {
         let name = self.share_name(active.plan.key, active.epoch);
         if !name.path(&self.directory).exists() {
             let reason = "restore this signer's share from its backup first (`strongroom-signer \
@@ -43,7 +43,11 @@ impl Signer {
     }
 
     /// Explains why a share can't be opened. The file may contain only a restored scalar.
-    pub(super) fn explain_unopened(&self, name: ShareName, error: ShareError) -> OrderError {
+    pub(super) fn explain_unopened(
+        &self,
+        name: ShareName,
+        error: ShareError,
+    ) -> SignerRequestError {
         if !name.is_restored(&self.sealer, &self.directory) {
             return error.into();
         }

@@ -15,7 +15,7 @@ use strongroom_domain::{
 };
 
 use super::{
-    OrderError, Signer, invalid_signature, logged_transfer, raw_signature, refuse,
+    Signer, SignerRequestError, invalid_signature, logged_transfer, raw_signature, refuse,
     restoring::require_not_restoring,
 };
 use crate::{
@@ -32,7 +32,7 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
         is_expected: impl Fn(Protocol) -> bool,
-    ) -> Result<CheckedAttempt, OrderError> {
+    ) -> Result<CheckedAttempt, SignerRequestError> {
         let mut follower = self.follower_mut();
         let head = follower.commit()?;
         // The log stays locked until the attempt is noted, so that it can't change between the
@@ -60,7 +60,7 @@ impl Signer {
         follower: &Follower,
         transfer: TransferId,
         attempt: u32,
-    ) -> Result<CheckedAttempt, OrderError> {
+    ) -> Result<CheckedAttempt, SignerRequestError> {
         let audited = follower.audited()?;
         let attempts = logged_transfer(audited.state(), transfer)?.attempts();
         let was_in_time =
@@ -126,7 +126,10 @@ impl Signer {
     }
 
     /// Promises never to sign a payment of the transfer. Refuses if an attempt was consumed.
-    pub(super) fn abstain(&self, transfer: TransferId) -> Result<SignerResponse, OrderError> {
+    pub(super) fn abstain(
+        &self,
+        transfer: TransferId,
+    ) -> Result<SignerResponse, SignerRequestError> {
         let follower = self.follower();
         let state = follower.audited()?.state();
         let logged = logged_transfer(state, transfer)?;
@@ -157,10 +160,10 @@ impl Signer {
         &self,
         transfer: TransferId,
         attempt: u32,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let checked =
-            self.consume(transfer, attempt, |protocol| protocol.scheme() != KeyScheme::Shares)?;
-        if checked.active.plan.protocol.scheme() == KeyScheme::Cosigners {
+            self.consume(transfer, attempt, |protocol| protocol.scheme() != KeyScheme::Threshold)?;
+        if checked.active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.cosign_payment(&checked);
         }
         let sign = |payload: &SigningPayload| {

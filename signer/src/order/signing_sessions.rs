@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_secrets::Secret;
 
 use super::{
-    OrderError, RoundMessages, SESSION_BYTES, Signer, corrupt,
+    RoundMessages, SESSION_BYTES, Signer, SignerRequestError, corrupt,
     messages::{SessionContext, unique_session_id},
     refuse,
 };
@@ -90,7 +90,7 @@ impl Sessions {
         self.by_target.get(&target).is_some_and(|sessions| sessions.begun.contains(session))
     }
 
-    fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), OrderError> {
+    fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), SignerRequestError> {
         // Two orders for the same session may run in parallel.
         if self.has_begun(target, &waiting.session) {
             return refuse(ErrorCode::SignerProtocol, "this session has already begun");
@@ -151,7 +151,7 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let work = SessionPurpose::Attempt { transfer, attempt };
         if messages.round == 1 {
             self.require_new(work, messages)?;
@@ -182,7 +182,7 @@ impl Signer {
         work: SessionPurpose,
         payload: SigningPayload,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         if messages.round == 1 {
             self.require_new(work, messages)?;
             // In round 1, broadcasts only name the signers.
@@ -206,7 +206,7 @@ impl Signer {
         &self,
         work: SessionPurpose,
         messages: RoundMessages<'_>,
-    ) -> Result<(), OrderError> {
+    ) -> Result<(), SignerRequestError> {
         if messages.session.as_slice().len() != SESSION_BYTES {
             return refuse(ErrorCode::SignerProtocol, "a session's id must have 16 bytes");
         }
@@ -223,7 +223,7 @@ impl Signer {
         &self,
         work: SessionPurpose,
         messages: RoundMessages<'_>,
-    ) -> Result<Waiting, OrderError> {
+    ) -> Result<Waiting, SignerRequestError> {
         match self.sessions().take(work, messages.session, messages.round) {
             Some(waiting) => Ok(waiting),
             None => {
@@ -241,7 +241,7 @@ impl Signer {
         checked: Option<CheckedAttempt>,
         signers: BTreeSet<SignerId>,
         payloads: Vec<SigningPayload>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         self.consumptions.require_unbanned(active.plan.key, active.epoch, &signers)?;
         let share = self.share(&active)?;
         let context = context(work, session, &active);
@@ -280,7 +280,7 @@ impl Signer {
         &self,
         waiting: Waiting,
         messages: RoundMessages<'_>,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let key = waiting.active.plan.key;
         let epoch = waiting.active.epoch;
         // Each check of a private message can reveal a bit to a cheater. So the sessions of a key
@@ -329,8 +329,8 @@ impl Signer {
 
     /// Bans a holder that is proven to have cheated. The ban is on disk before the server hears of
     /// it, because the server could keep it out of the log and begin further sessions.
-    fn ban_culprit(&self, error: OrderError, key: KeyId, epoch: u32) -> OrderError {
-        let OrderError::Corrupt(_, Some(holder)) = &error else { return error };
+    fn ban_culprit(&self, error: SignerRequestError, key: KeyId, epoch: u32) -> SignerRequestError {
+        let SignerRequestError::Corrupt(_, Some(holder)) = &error else { return error };
         match self.consumptions.ban(BannedParticipant { key, epoch, holder: *holder }) {
             Ok(()) => error,
             Err(failed) => failed.into(),
@@ -342,7 +342,7 @@ impl Signer {
         &self,
         waiting: &Waiting,
         messages: RoundMessages<'_>,
-    ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), OrderError> {
+    ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), SignerRequestError> {
         let context = context(waiting.work, &waiting.session, &waiting.active);
         let expected = waiting.round.expected_senders();
         let mut broadcasts = ByParticipant::new();
@@ -365,7 +365,10 @@ impl Signer {
     }
 
     /// The share of the epoch in use. It is only decrypted once.
-    pub(super) fn share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, OrderError> {
+    pub(super) fn share(
+        &self,
+        active: &ActiveKey,
+    ) -> Result<Arc<dyn KeyShare>, SignerRequestError> {
         let key = active.plan.key;
         let epoch = active.epoch;
         let mut sessions = self.sessions();
@@ -393,10 +396,14 @@ impl Signer {
 /// Converts an error of a signing session. Only an encrypted message proves anything against its
 /// sender, because the server could change a broadcast. Without a proof, another session may
 /// succeed.
-fn session_error(error: &RoundError, context: &SessionContext<'_>, encrypted: bool) -> OrderError {
+fn session_error(
+    error: &RoundError,
+    context: &SessionContext<'_>,
+    encrypted: bool,
+) -> SignerRequestError {
     let culprit = error.culprit().and_then(|number| context.signer(number)).filter(|_| encrypted);
     if culprit.is_some() || matches!(error, RoundError::Damaged(_)) {
-        return OrderError::Corrupt(error.to_string(), culprit);
+        return SignerRequestError::Corrupt(error.to_string(), culprit);
     }
     Refusal::new(ErrorCode::SignerProtocol, error.to_string()).into()
 }

@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_eventlog::TreeHead;
 use thiserror::Error;
 
-use super::{OrderError, Signer, refuse};
+use super::{Signer, SignerRequestError, refuse};
 use crate::{
     consumption::FinishedVisit,
     visit::{
@@ -48,11 +48,11 @@ pub enum VisitError {
     Console(#[from] io::Error),
 }
 
-impl From<OrderError> for VisitError {
-    fn from(error: OrderError) -> Self {
+impl From<SignerRequestError> for VisitError {
+    fn from(error: SignerRequestError) -> Self {
         match error {
-            OrderError::Refused(refusal) => Self::Refused(refusal),
-            OrderError::Unavailable(reason) | OrderError::Corrupt(reason, _) => {
+            SignerRequestError::Refused(refusal) => Self::Refused(refusal),
+            SignerRequestError::Unavailable(reason) | SignerRequestError::Corrupt(reason, _) => {
                 Self::Unable(reason)
             }
         }
@@ -81,7 +81,7 @@ impl Signer {
 
     /// Looks something up in the log that this signer verified.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, VisitError> {
-        Ok(read(self.follower().audited().map_err(OrderError::from)?.state()))
+        Ok(read(self.follower().audited().map_err(SignerRequestError::from)?.state()))
     }
 
     /// Describes what has changed since the last visit, and what is frozen. A visit that
@@ -117,7 +117,7 @@ impl Signer {
             answers.push((order, reply));
         }
         // The entries must be on disk before the signed visit names the last of them.
-        let head = self.follower_mut().commit().map_err(OrderError::from)?;
+        let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
         let log = self.read(|state| state.charter.in_force().map(|charter| charter.log))??;
         let Visitors { custodians, seal } = visitors;
         let signer = self.id;
@@ -131,13 +131,13 @@ impl Signer {
         let signature = visited.signature.clone();
         let rules = self.read(ApprovalRules::from_state)?;
         let finished = FinishedVisit { number, at, signature, rules };
-        self.consumptions.finish_visit(finished).map_err(OrderError::from)?;
+        self.consumptions.finish_visit(finished).map_err(SignerRequestError::from)?;
         Ok(visited)
     }
 
     /// Checks who unlocked the signer, its clock, how old its log is, and that its disk is not an
     /// older copy. Returns the visit's number.
-    fn next_visit(&self, custodians: &BTreeSet<PersonId>) -> Result<u32, OrderError> {
+    fn next_visit(&self, custodians: &BTreeSet<PersonId>) -> Result<u32, SignerRequestError> {
         let now = self.now();
         let before = self.consumptions.last_visit();
         // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
@@ -216,14 +216,14 @@ impl Signer {
         screen: &mut Screen<'_>,
     ) -> Result<Decision, VisitError> {
         let follower = self.follower();
-        let state = follower.audited().map_err(OrderError::from)?.state();
+        let state = follower.audited().map_err(SignerRequestError::from)?.state();
         let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
         let Some(attempts) = attempts else { return Ok(Decision::Leave) };
         let (description, confirmation) = describe_payment(state, attempts);
         screen.say(&format!("\n{description}"))?;
         let refusal = match self.check_attempt(&follower, transfer, attempt) {
             Ok(_) => refuse_approvers(state, attempts, custodians),
-            Err(OrderError::Refused(refusal)) => Some(refusal),
+            Err(SignerRequestError::Refused(refusal)) => Some(refusal),
             Err(error) => return Err(error.into()),
         };
         if let Some(refusal) = refusal {

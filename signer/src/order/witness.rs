@@ -11,7 +11,7 @@ use strongroom_eventlog::{
     witness::accept,
 };
 
-use super::{OrderError, Signer, corrupt, refuse};
+use super::{Signer, SignerRequestError, corrupt, refuse};
 use crate::{arrivals::ArrivalMark, consumption::CosignedTree, follower::Follower};
 
 impl Signer {
@@ -22,7 +22,7 @@ impl Signer {
         old: u64,
         proof: &[Digest],
         checkpoint: &str,
-    ) -> Result<SignerResponse, OrderError> {
+    ) -> Result<SignerResponse, SignerRequestError> {
         let request = AddCheckpoint { old, proof: proof.to_vec(), checkpoint: note(checkpoint)? };
         // Locked until the end, so that no other order compares with the same last tree.
         let mut last_cosigned = self.consumptions.cosigned();
@@ -63,7 +63,7 @@ impl Signer {
 
     /// Remembers the witnesses' cosignatures of a checkpoint, so that orders can rely on its
     /// entries.
-    pub(super) fn cover(&self, checkpoint: &str) -> Result<SignerResponse, OrderError> {
+    pub(super) fn cover(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
         let policy = current_charter(&follower)?.majority_policy().map_err(unusable)?;
@@ -105,7 +105,7 @@ impl Signer {
 fn majority_time(
     follower: &Follower,
     witnessed: &WitnessedCheckpoint,
-) -> Result<Timestamp, OrderError> {
+) -> Result<Timestamp, SignerRequestError> {
     let mut times: Vec<_> = witnessed.cosigners().iter().map(|cosigner| cosigner.at).collect();
     times.sort_unstable();
     let majority_index = current_charter(follower)?.cosignatures(1).saturating_sub(1);
@@ -113,13 +113,13 @@ fn majority_time(
     Ok(Timestamp::EPOCH.plus_seconds(seconds))
 }
 
-fn note(checkpoint: &str) -> Result<Note, OrderError> {
+fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
     let note: Result<Note, _> = checkpoint.parse();
     Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
 }
 
 /// The charter. Fails while a resumption must be read first, because it changes the log's name.
-fn current_charter(follower: &Follower) -> Result<&CharterInForce, OrderError> {
+fn current_charter(follower: &Follower) -> Result<&CharterInForce, SignerRequestError> {
     let charter = follower.audited()?.state().charter.in_force()?;
     if follower.awaits_resumption() {
         let reason = "the log has a new name after its resumption, which must be read first";
@@ -129,7 +129,7 @@ fn current_charter(follower: &Follower) -> Result<&CharterInForce, OrderError> {
 }
 
 /// Checks that this signer has the same tree in its own log.
-fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), OrderError> {
+fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), SignerRequestError> {
     let TreeHead { size, root } = tree;
     let own_size = follower.roots().head().size;
     match follower.roots().at(size) {
@@ -164,6 +164,6 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
 }
 
 /// Converts an error that shouldn't happen, because the charter's rules don't allow invalid keys.
-fn unusable(error: impl std::fmt::Display) -> OrderError {
+fn unusable(error: impl std::fmt::Display) -> SignerRequestError {
     corrupt(format!("a key of the charter is invalid: {error}"))
 }

@@ -53,14 +53,14 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerR
     let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
         // The server runs all rounds again each time, so it also needs the answers of the first.
-        KeyScheme::Cosigners => {
+        KeyScheme::Multisig => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
             (1..=last).map(|round| round_order(SessionPurpose::Ceremony { key }, round)).collect()
         }
         // The first participant creates the key, and the others find copies of it in their HSMs. Each
         // waits for the one before.
-        KeyScheme::Whole => {
+        KeyScheme::SingleKey => {
             let next = participants.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.filter(|next| **next == me)
                 .map(|_| SignerRequest::BeginCeremony { key })
@@ -68,7 +68,7 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerR
                 .collect()
         }
         // They have no offline holders.
-        KeyScheme::Shares => Vec::new(),
+        KeyScheme::Threshold => Vec::new(),
     }
 }
 

@@ -87,7 +87,7 @@ impl TestWallet {
             ledger.run(Command::DeriveAddress { wallet: id, derived });
         };
         derive(DEPOSIT, Some(account));
-        if network.funds() == FundsModel::Outputs {
+        if network.funds() == FundsModel::Utxo {
             derive(CHANGE, None);
         }
         wallet
@@ -96,12 +96,14 @@ impl TestWallet {
     /// The public key of an address. On Ethereum and Tron the first address is the wallet's own.
     pub fn key_of(&self, path: AddressPath) -> [u8; 33] {
         match self.network.funds() {
-            FundsModel::Nonces | FundsModel::Expiring if path == DEPOSIT => self.public_key,
-            FundsModel::Nonces
-            | FundsModel::Plain
-            | FundsModel::Expiring
-            | FundsModel::Pooled
-            | FundsModel::Outputs => {
+            FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry if path == DEPOSIT => {
+                self.public_key
+            }
+            FundsModel::AccountWithNonce
+            | FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance
+            | FundsModel::Utxo => {
                 let path = KeyPath { change: path.branch.number(), index: path.index };
                 GroupKey::from_bytes(&self.public_key).unwrap().child(path).unwrap().to_bytes()
             }
@@ -130,9 +132,13 @@ impl TestWallet {
     pub fn deposit_commands(&self) -> (Utxo, Command, Command) {
         let txid = Uuid::now_v7().simple().to_string().repeat(2);
         let (place, amount) = match self.network.funds() {
-            FundsModel::Outputs => (format!("{txid}:0"), Amount::new(COIN)),
-            FundsModel::Plain | FundsModel::Pooled => unreachable!("no test runs there"),
-            FundsModel::Nonces | FundsModel::Expiring => (txid.clone(), Amount::new(ETHER)),
+            FundsModel::Utxo => (format!("{txid}:0"), Amount::new(COIN)),
+            FundsModel::AccountWithMarker | FundsModel::NodeBalance => {
+                unreachable!("no test runs there")
+            }
+            FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry => {
+                (txid.clone(), Amount::new(ETHER))
+            }
         };
         let deposit = DepositId::derive(self.network, &place);
         let seen = DepositSeen {
@@ -154,11 +160,13 @@ impl TestWallet {
     /// A new withdrawal to the [`allowlisted_address`].
     pub fn intent(&self) -> Intent {
         let (amount, fee_cap) = match self.network.funds() {
-            FundsModel::Outputs => (AMOUNT, FEE_CAP),
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+            FundsModel::Utxo => (AMOUNT, FEE_CAP),
+            FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance => {
                 unreachable!("no test runs there")
             }
-            FundsModel::Nonces => (ETHER / 1000, ETHER / 1000),
+            FundsModel::AccountWithNonce => (ETHER / 1000, ETHER / 1000),
         };
         let transfer = TransferId(Uuid::now_v7());
         let asset = self.network.native_asset();
@@ -278,14 +286,16 @@ impl TestWallet {
         coin: &Utxo,
     ) -> (AttemptAuthorised, Spends) {
         match self.network.funds() {
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 let unsigned = self.psbt(&request.intent, coin, FEE);
                 (self.attempt(unsigned, FEE), Spends::Utxos(vec![coin.outpoint.clone()]))
             }
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+            FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance => {
                 unreachable!("no test runs there")
             }
-            FundsModel::Nonces => {
+            FundsModel::AccountWithNonce => {
                 let nonce = self.next_nonce(ledger);
                 let unsigned = self.payment(&request.intent, nonce);
                 (self.attempt(unsigned, 21_000 * GAS_PRICE), Spends::AccountNonce(nonce))

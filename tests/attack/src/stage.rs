@@ -157,7 +157,7 @@ pub(crate) fn account_in(asset: Asset, native: AccountId) -> AccountId {
 
 /// The public key of one of a wallet's addresses.
 pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) -> Option<[u8; 33]> {
-    if network.funds() == FundsModel::Nonces && path == AddressPath::OWN {
+    if network.funds() == FundsModel::AccountWithNonce && path == AddressPath::OWN {
         return wallet_key.array();
     }
     Some(
@@ -203,7 +203,7 @@ impl Cast {
     }
 
     pub(crate) fn has_utxos(&self) -> bool {
-        self.layout.network.funds() == FundsModel::Outputs
+        self.layout.network.funds() == FundsModel::Utxo
     }
 
     pub(crate) fn has_calls(&self) -> bool {

@@ -206,12 +206,12 @@ impl Heist {
             return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }
         let cap = intent.fee_cap.units();
-        let least_fee =
+        let min_fee =
             attempts.and_then(Attempts::highest_fee).map_or(1_000, |fee| fee.units() + 500);
         let fee = if self.cheats() {
             near(cap, &mut self.random).min(COIN)
         } else {
-            self.pick([least_fee, least_fee + 9_000, cap])?.min(cap)
+            self.pick([min_fee, min_fee + 9_000, cap])?.min(cap)
         };
         let needed =
             intent.amount.units().checked_add(if intent.includes_fee { 0 } else { fee })?;

@@ -91,17 +91,17 @@ impl CrashWalk {
     /// Sends a signal to the node of the chain. On Lightning, the gate gets it.
     fn node(&self, signal: &str) {
         match self.custody.network.funds() {
-            FundsModel::Plain => self.strongroom.networks.solana().signal(signal),
-            FundsModel::Expiring => self.strongroom.networks.tron().signal(signal),
-            FundsModel::Pooled => self.strongroom.gate.as_ref().unwrap().signal(signal),
-            FundsModel::Nonces if self.custody.network == Devnet::NETWORK => {
+            FundsModel::AccountWithMarker => self.strongroom.networks.solana().signal(signal),
+            FundsModel::AccountWithExpiry => self.strongroom.networks.tron().signal(signal),
+            FundsModel::NodeBalance => self.strongroom.gate.as_ref().unwrap().signal(signal),
+            FundsModel::AccountWithNonce if self.custody.network == Devnet::NETWORK => {
                 self.strongroom.networks.starknet().signal(signal);
             }
-            FundsModel::Nonces => self.strongroom.networks.ethereum.signal(signal),
-            FundsModel::Outputs if self.custody.network == Emulator::NETWORK => {
+            FundsModel::AccountWithNonce => self.strongroom.networks.ethereum.signal(signal),
+            FundsModel::Utxo if self.custody.network == Emulator::NETWORK => {
                 self.strongroom.networks.cardano().signal(signal);
             }
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 self.strongroom.networks.utxo(self.custody.network).signal(signal);
             }
         }
@@ -110,13 +110,13 @@ impl CrashWalk {
     /// What the node says that an outside address has received.
     fn received(&self, address: &str) -> u128 {
         match self.custody.network.funds() {
-            FundsModel::Plain => self.strongroom.networks.solana().balance(address),
-            FundsModel::Expiring => self.strongroom.networks.tron().balance(address),
-            FundsModel::Pooled => self.strongroom.networks.lightning().received(address),
-            FundsModel::Nonces if self.custody.network == Devnet::NETWORK => {
+            FundsModel::AccountWithMarker => self.strongroom.networks.solana().balance(address),
+            FundsModel::AccountWithExpiry => self.strongroom.networks.tron().balance(address),
+            FundsModel::NodeBalance => self.strongroom.networks.lightning().received(address),
+            FundsModel::AccountWithNonce if self.custody.network == Devnet::NETWORK => {
                 self.strongroom.networks.starknet().balance(address)
             }
-            FundsModel::Nonces => {
+            FundsModel::AccountWithNonce => {
                 let balance = self
                     .strongroom
                     .networks
@@ -125,10 +125,10 @@ impl CrashWalk {
                 u128::from_str_radix(balance.as_str().unwrap().trim_start_matches("0x"), 16)
                     .unwrap()
             }
-            FundsModel::Outputs if self.custody.network == Emulator::NETWORK => {
+            FundsModel::Utxo if self.custody.network == Emulator::NETWORK => {
                 self.strongroom.networks.cardano().balance(address, "lovelace")
             }
-            FundsModel::Outputs => {
+            FundsModel::Utxo => {
                 let node = self.strongroom.networks.utxo(self.custody.network);
                 let received = node.must("getreceivedbyaddress", json!([address, 1]));
                 let text = received.to_string();
@@ -259,24 +259,24 @@ fn signed_and_later(walk: &mut CrashWalk) {
     walk.kill_server();
     walk.node("CONT");
     match network.funds() {
-        FundsModel::Expiring => walk.strongroom.networks.tron().submit(&raw),
+        FundsModel::AccountWithExpiry => walk.strongroom.networks.tron().submit(&raw),
         // The gate takes orders only from the server.
-        FundsModel::Pooled => {}
-        FundsModel::Plain => {
+        FundsModel::NodeBalance => {}
+        FundsModel::AccountWithMarker => {
             let raw = STANDARD.encode(hex::decode(&raw).unwrap());
             walk.strongroom.networks.solana().must("sendTransaction", json!([raw]));
         }
-        FundsModel::Nonces if network == Devnet::NETWORK => {
+        FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
             walk.strongroom.networks.starknet().submit(&raw);
         }
-        FundsModel::Nonces => {
+        FundsModel::AccountWithNonce => {
             let raw = format!("0x{raw}");
             walk.strongroom.networks.ethereum.must("eth_sendRawTransaction", json!([raw]));
         }
-        FundsModel::Outputs if network == Emulator::NETWORK => {
+        FundsModel::Utxo if network == Emulator::NETWORK => {
             walk.strongroom.networks.cardano().submit(&raw);
         }
-        FundsModel::Outputs => {
+        FundsModel::Utxo => {
             walk.strongroom.networks.utxo(network).must("sendrawtransaction", json!([raw]));
         }
     }

@@ -90,7 +90,7 @@ pub(super) fn rotate_to(
     assert!(before - owed <= fee_cap, "one fee, within its cap");
     assert_eq!(held(strongroom, successor) + left, owed, "what is owed is what is held");
     // Of UTXOs nothing is left. An account keeps at most the unused part of the fee.
-    assert!(if network.funds() == FundsModel::Outputs { left == 0 } else { left < fee_cap });
+    assert!(if network.funds() == FundsModel::Utxo { left == 0 } else { left < fee_cap });
     let client = strongroom.desk.initiator();
     let wallet = client.get(&format!("/wallets/{}", custody.wallet)).ok();
     assert_eq!(text(&wallet["wallet"], "successor"), successor);

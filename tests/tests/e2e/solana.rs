@@ -6,7 +6,7 @@
 
 use serde_json::json;
 use strongroom_chains::{Estimate, SignedTx, solana::receipt};
-use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::SingleUse};
+use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
@@ -216,7 +216,7 @@ fn a_real_validator_refuses_to_pay_twice() {
     let unsigned = Bytes(raw[1 + 64 * usize::from(raw[0])..].to_vec());
     let simulated = runtime.block_on(client.simulate(&unsigned)).unwrap();
     assert!(matches!(simulated, Estimate::Succeeds { .. }), "{simulated:?}");
-    let used = SingleUse::Receipt(receipt(&raw).unwrap());
+    let used = ConflictKey::Receipt(receipt(&raw).unwrap());
     assert_eq!(runtime.block_on(client.spender(&used, 0)).unwrap(), Some(Bytes(raw.clone())));
 
     // A transaction is valid for 150 blocks. It took 32 to become final, and so does each of these.

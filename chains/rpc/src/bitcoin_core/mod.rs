@@ -55,7 +55,7 @@ use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
 use strongroom_domain::{
     BlockHash, Bytes, Tokens, Txid,
     deposit::BlockRef,
-    wallet::{OutPoint, SingleUse},
+    wallet::{ConflictKey, OutPoint},
 };
 
 pub use block::{Block, Output, Transaction};
@@ -169,8 +169,8 @@ impl ChainNode for BitcoinNode {
         Box::pin(self.transaction_status(id, since))
     }
 
-    fn spender<'a>(&'a self, used: &'a SingleUse, since: u64) -> NodeFuture<'a, Option<Bytes>> {
-        let SingleUse::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
+    fn spender<'a>(&'a self, used: &'a ConflictKey, since: u64) -> NodeFuture<'a, Option<Bytes>> {
+        let ConflictKey::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(transaction::spender(self, spent, since))
     }
 

@@ -14,7 +14,7 @@ use serde_json::json;
 use std::{collections::BTreeSet, ops::Range};
 use strongroom_chains::{
     Estimate, Payment,
-    solana::{mint_of, parse, program, spell, token_account},
+    solana::{mint_of, parse, program, encode, token_account},
 };
 use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 
@@ -255,7 +255,7 @@ impl SolanaNode {
         let of_token = tokens.on(self.network).filter_map(|(asset, token)| {
             let (program, mint) = mint_of(self.network, token)?;
             let key = parse(self.network, owner.as_str()).ok()?;
-            let place = spell(&token_account(&key, &program, &mint).ok()?).ok()?;
+            let place = encode(&token_account(&key, &program, &mint).ok()?).ok()?;
             Some((owner.clone(), asset, place))
         });
         std::iter::once(coins).chain(of_token).collect()
@@ -268,7 +268,7 @@ fn why_unsupported(mint: Option<&Account>) -> Option<&'static str> {
 }
 
 fn is(address: &Address, program: &strongroom_chains::solana::Key) -> bool {
-    spell(program).is_ok_and(|program| program == *address)
+    encode(program).is_ok_and(|program| program == *address)
 }
 
 #[cfg(test)]

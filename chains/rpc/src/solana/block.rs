@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    solana::{asset_of, parse, program, spell, token_account},
+    solana::{asset_of, parse, program, encode, token_account},
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, deposit::BlockRef};
 
@@ -220,7 +220,7 @@ fn is_main_account(
             Some(program) => key(program)?,
             None => program::TOKEN,
         };
-        spell(&token_account(&key(owner)?, &program, &key(&balance.mint)?).ok()?).ok()
+        encode(&token_account(&key(owner)?, &program, &key(&balance.mint)?).ok()?).ok()
     };
     let account = transaction.transaction.account_keys.get(balance.account_index);
     account.is_some_and(|account| main().as_ref() == Some(&account.pubkey))
@@ -251,7 +251,7 @@ mod tests {
 
     fn main_account() -> String {
         let [own, mint] = [OWN, MINT].map(|text| parse(Network::SOLANA, text).unwrap());
-        spell(&token_account(&own, &program::TOKEN, &mint).unwrap()).unwrap().to_string()
+        encode(&token_account(&own, &program::TOKEN, &mint).unwrap()).unwrap().to_string()
     }
 
     /// A transaction that pays 5 lamports, and 7 base units to this token account of ours.

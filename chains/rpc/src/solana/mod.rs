@@ -30,7 +30,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Address, Amount, BlockHash, Bytes, Network, Token, Tokens, Txid, deposit::BlockRef,
-    wallet::SingleUse,
+    wallet::ConflictKey,
 };
 
 /// The least that is offered for a compute unit, in millionths of a lamport. It is enough if the cluster
@@ -274,8 +274,8 @@ impl ChainNode for SolanaNode {
         Box::pin(self.transaction_status(id))
     }
 
-    fn spender<'a>(&'a self, used: &'a SingleUse, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
-        let SingleUse::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
+    fn spender<'a>(&'a self, used: &'a ConflictKey, _since: u64) -> NodeFuture<'a, Option<Bytes>> {
+        let ConflictKey::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
         Box::pin(self.receipt_creator(receipt))
     }
 

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    starknet::{StarknetTxParams, Word, asset_of, felt, keccak, spell},
+    starknet::{StarknetTxParams, Word, asset_of, felt, keccak, encode},
 };
 use strongroom_domain::{Amount, Network, Tokens, Txid, deposit::BlockRef};
 
@@ -172,15 +172,15 @@ impl StarknetNode {
             for (number, event) in transfers.enumerate() {
                 let moved = event.moved().filter(|moved| !moved.amount.is_zero());
                 let Some(Moved { token, from, to, amount }) = moved else { continue };
-                let Some(to) = spell(&to.0).ok().filter(|to| (payments.is_ours)(to)) else {
+                let Some(to) = encode(&to.0).ok().filter(|to| (payments.is_ours)(to)) else {
                     continue;
                 };
                 if let Some(asset) = asset_of(tokens, self.network, &token.0) {
                     let place = format!("{}#{number}", receipt.transaction_hash.id());
-                    let senders = spell(&from.0).ok().map(|from| [from].into());
+                    let senders = encode(&from.0).ok().map(|from| [from].into());
                     payments.add(Payment { asset, to, amount }, place, senders);
                 } else {
-                    payments.ignored.extend(spell(&token.0));
+                    payments.ignored.extend(encode(&token.0));
                 }
             }
         }

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    tron::{Account, TokenMovement, asset_of, moves, parse, spell},
+    tron::{Account, TokenMovement, asset_of, moves, parse, encode},
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, Txid, deposit::BlockRef};
 
@@ -279,7 +279,7 @@ fn add_coins(
     }
     let network = payments.network;
     let address = |field: &str| -> Option<Address> {
-        spell(&parse_account(network, parameter.value.get(field)?.as_str()?)?).ok()
+        encode(&parse_account(network, parameter.value.get(field)?.as_str()?)?).ok()
     };
     let to = address("to_address").ok_or(UnreadableField("to_address"))?;
     if (payments.is_ours)(&to) {
@@ -304,7 +304,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
         else {
             continue;
         };
-        let (Ok(to), Ok(contract)) = (spell(&moved.to), spell(&moved.contract)) else {
+        let (Ok(to), Ok(contract)) = (encode(&moved.to), encode(&moved.contract)) else {
             continue;
         };
         if !(payments.is_ours)(&to) {
@@ -313,7 +313,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
         match asset_of(payments.tokens, payments.network, &moved.contract) {
             Some(asset) => {
                 let place = format!("{}#{number}", outcome.id.0);
-                let senders = spell(&moved.from).ok().map(|from| [from].into());
+                let senders = encode(&moved.from).ok().map(|from| [from].into());
                 payments.add(Payment { asset, to, amount: moved.amount }, place, senders);
             }
             None => drop(payments.ignored.insert(contract)),
@@ -342,7 +342,7 @@ mod tests {
         let mut prefixed = log(&format!("{:064x}", 7));
         prefixed.topics[2].0.replace_range(22..24, "41");
         let moved = prefixed.moved(Network::TRON).unwrap();
-        assert_eq!(spell(&moved.to).unwrap().as_str(), OWN);
+        assert_eq!(encode(&moved.to).unwrap().as_str(), OWN);
     }
 
     #[test]

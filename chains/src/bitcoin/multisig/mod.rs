@@ -24,7 +24,7 @@ pub use combine::{CombineError, InputPayload, PartialSignatures};
 pub use descriptor::{Descriptor, DescriptorError, ScriptType};
 pub use key::{KeyExpression, KeyExpressionError};
 pub(super) use places::of_wallet;
-pub use places::{CosignerSet, CosignerSetError, expression, shape_of};
+pub use places::{CosignerSet, CosignerSetError, expression, script_type};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};
 pub(super) use unsigned::MAX_LOGGED_BYTES;

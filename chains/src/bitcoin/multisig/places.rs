@@ -39,7 +39,7 @@ pub enum CosignerSetError {
 }
 
 /// The kind of output of a multisig key.
-pub const fn shape_of(protocol: Protocol) -> Option<ScriptType> {
+pub const fn script_type(protocol: Protocol) -> Option<ScriptType> {
     match protocol {
         Protocol::MultisigP2wsh => Some(ScriptType::P2wsh),
         Protocol::MultisigP2tr => Some(ScriptType::P2tr),
@@ -63,7 +63,7 @@ impl CosignerSet {
         cosigners: &[Cosigner],
     ) -> Result<Self, CosignerSetError> {
         let protocol = plan.protocol;
-        let shape = shape_of(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
+        let shape = script_type(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
         let mut signer_keys = Vec::new();
         for signer in &plan.participants {
             let key = published_key(published.get(signer));

@@ -113,7 +113,7 @@ pub(crate) fn request<'a>(
 ) -> SelectionRequest<'a> {
     SelectionRequest {
         input: if chain.cash { super::cash::KEY_INPUT } else { super::KEY_PATH_INPUT },
-        most_inputs: usize::MAX,
+        max_inputs: usize::MAX,
         chain,
         destinations: vec![destination],
         amount: sats(amount),

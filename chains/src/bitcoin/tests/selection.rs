@@ -195,7 +195,7 @@ fn more_inputs_than_nodes_relay_are_refused() {
 fn a_payment_has_no_more_inputs_than_its_signers_can_sign() {
     let coins: Vec<Utxo> = (0..10).map(|number| coin(number, 10_000)).collect();
     let request_for =
-        |amount| SelectionRequest { most_inputs: 3, ..request(bitcoin(), TO, amount, &coins) };
+        |amount| SelectionRequest { max_inputs: 3, ..request(bitcoin(), TO, amount, &coins) };
     assert_eq!(select(&request_for(25_000)).unwrap().inputs.len(), 3);
     assert_eq!(select(&request_for(35_000)), Err(SelectionError::TooLarge));
 }

@@ -126,7 +126,7 @@ fn only_letters_with_a_true_sender_reach_their_receivers() {
 #[test]
 fn the_first_member_of_a_pool_generates_the_key() {
     for protocol in Protocol::ALL {
-        if protocol.scheme() != strongroom_domain::key::KeyScheme::Whole {
+        if protocol.scheme() != strongroom_domain::key::KeyScheme::SingleKey {
             continue;
         }
         let pool = || CeremonyPlan { threshold: 1, ..plan(protocol, &[A, B]) };

@@ -1,7 +1,7 @@
 //! Jobs wait until enough witnesses have cosigned a checkpoint that covers their entry. Many
 //! tests make one of the three witnesses silent, slow or malicious, and the others must be enough.
 //!
-//! The second argument of `wait_until_covered` is how many witnesses any two checkpoints must have in
+//! The second argument of `wait_until_witnessed` is how many witnesses any two checkpoints must have in
 //! common. Here 1 means that two of the three must cosign, and 2, for a key that two signers use
 //! together, that all three must.
 
@@ -24,12 +24,12 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
         .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
-    publisher.wait_until_covered(position, 1).await.unwrap();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
     let shown = parts.board.newest().unwrap();
     assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
     parts.witnesses[1].set_mood(Mood::Away);
     let next = append(&parts.bus).await;
-    let uncovered = publisher.wait_until_covered(next, 1).await.unwrap_err().to_string();
+    let uncovered = publisher.wait_until_witnessed(next, 1).await.unwrap_err().to_string();
     assert!(uncovered.contains("1 of 2 cosignatures"), "{uncovered}");
     assert!(uncovered.contains("away"), "{uncovered}");
     assert_eq!(parts.board.size(), position, "what counted before still does");
@@ -40,7 +40,7 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     parts.witnesses[1].set_mood(Mood::Willing);
     parts.changes.send_modify(|count| *count += 1);
     parts.wait_until_shown(|shown| shown.head.size == next).await;
-    publisher.wait_until_covered(next, 1).await.unwrap();
+    publisher.wait_until_witnessed(next, 1).await.unwrap();
     while publisher.health().trouble.is_some() {
         tokio::task::yield_now().await;
     }
@@ -53,14 +53,14 @@ async fn a_key_with_threshold_two_needs_one_more_witness() {
         .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
-    publisher.wait_until_covered(position, 1).await.unwrap();
-    let uncovered = publisher.wait_until_covered(position, 2).await.unwrap_err().to_string();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
+    let uncovered = publisher.wait_until_witnessed(position, 2).await.unwrap_err().to_string();
     assert!(uncovered.contains("2 of 3 cosignatures"), "{uncovered}");
     assert!(uncovered.contains("away"), "{uncovered}");
     drop(publisher);
     let publisher = parts.publish(often());
     parts.witnesses[0].set_mood(Mood::Willing);
-    publisher.wait_until_covered(position, 2).await.unwrap();
+    publisher.wait_until_witnessed(position, 2).await.unwrap();
 }
 
 /// It needs no new entry. An unused log has no rounds.
@@ -75,7 +75,7 @@ async fn a_checkpoint_that_is_too_old_for_an_order_is_cosigned_again() {
     let old = publisher.publish(position).await.unwrap();
     let signed = parts.keys.signature_count();
     set_back(0);
-    publisher.wait_until_covered(position, 2).await.unwrap();
+    publisher.wait_until_witnessed(position, 2).await.unwrap();
     let newest = parts.board.newest().unwrap();
     assert_eq!((newest.head, parts.bus.log().head().position.get()), (old.head, position));
     assert!(parts.keys.signature_count() > signed);
@@ -99,13 +99,14 @@ async fn all_waiting_callers_share_a_round() {
     for _ in 0..50 {
         let publisher = publisher.clone();
         let position = append(&parts.bus).await;
-        waiting.push(tokio::spawn(async move { publisher.wait_until_covered(position, 1).await }));
+        waiting
+            .push(tokio::spawn(async move { publisher.wait_until_witnessed(position, 1).await }));
     }
     for witness in &parts.witnesses {
         witness.set_answering(true);
     }
-    for wait_until_covered in waiting {
-        wait_until_covered.await.unwrap().unwrap();
+    for wait_until_witnessed in waiting {
+        wait_until_witnessed.await.unwrap().unwrap();
     }
     // One round was running when they came, and they share the next.
     assert!(parts.keys.signature_count() <= 3, "{} rounds", parts.keys.signature_count());
@@ -139,14 +140,14 @@ async fn a_witness_that_cosigned_another_size_gets_a_proof_from_there() {
     }
     let position = append(&parts.bus).await;
     let publisher = parts.publish(on_demand());
-    publisher.wait_until_covered(position, 1).await.unwrap();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
     let head = tree_head(log.as_ref(), position).await.unwrap();
     parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
     for witness in &parts.witnesses {
         assert_eq!((witness.last(), witness.request_count()), (Some(head), 2));
     }
     // Now the server knows the size that the witness cosigned.
-    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap();
     parts
         .wait_until_shown(|shown| shown.head.size == position + 1 && shown.cosigners.len() == 3)
         .await;
@@ -159,7 +160,7 @@ async fn a_witness_that_is_ahead_of_the_log_raises_an_alarm() {
     let publisher = parts.publish(on_demand());
     let further = TreeHead { size: 1000, root: Digest([9; 32]) };
     parts.witnesses[2].has_cosigned(further);
-    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap();
     let alarm = loop {
         if let Some((_, alarm)) = publisher.worker.handle().alarms().pop_first() {
             break alarm;
@@ -181,7 +182,7 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(often());
     parts.witnesses[0].set_mood(Mood::Away);
-    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap();
+    publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap();
     let item = format!("witness {}", parts.witnesses[0].name());
     let reported = async |expected: bool| {
         let worker = publisher.worker.handle();
@@ -204,7 +205,7 @@ async fn too_few_witnesses_soon_raise_an_alarm() {
         parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..often() });
     parts.witnesses[0].set_mood(Mood::Away);
     parts.witnesses[1].set_mood(Mood::Away);
-    publisher.wait_until_covered(append(&parts.bus).await, 1).await.unwrap_err();
+    publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
     let subject = ("checkpoints", "all withdrawals".to_owned());
     let is_open = || publisher.worker.handle().alarms().contains_key(&subject);
     assert!(!is_open());
@@ -227,10 +228,10 @@ async fn a_false_cosignature_does_not_count() {
     parts.witnesses[0].set_mood(Mood::False);
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
-    publisher.wait_until_covered(position, 1).await.unwrap_err();
+    publisher.wait_until_witnessed(position, 1).await.unwrap_err();
     assert_eq!(parts.board.size(), 0);
     parts.witnesses[1].set_mood(Mood::Willing);
-    publisher.wait_until_covered(position, 1).await.unwrap();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
     let shown = parts.board.newest().unwrap();
     assert_eq!(shown.cosigners.len(), 2, "the others' cosignatures still count");
 }
@@ -241,7 +242,7 @@ async fn the_cosignature_of_a_slow_witness_is_added_later() {
     let publisher = parts.publish(on_demand());
     parts.witnesses[0].set_answering(false);
     let first = append(&parts.bus).await;
-    publisher.wait_until_covered(first, 1).await.unwrap();
+    publisher.wait_until_witnessed(first, 1).await.unwrap();
     assert_eq!(parts.board.newest().unwrap().cosigners.len(), 2);
     parts.witnesses[0].set_answering(true);
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
@@ -251,7 +252,7 @@ async fn the_cosignature_of_a_slow_witness_is_added_later() {
     let mut last = first;
     for _ in 0..5 {
         last = append(&parts.bus).await;
-        publisher.wait_until_covered(last, 1).await.unwrap();
+        publisher.wait_until_witnessed(last, 1).await.unwrap();
     }
     let before = parts.witnesses[0].request_count();
     parts.witnesses[0].set_answering(true);
@@ -268,7 +269,7 @@ async fn nobody_waits_for_an_entry_that_does_not_exist() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     let position = append(&parts.bus).await;
-    let reason = publisher.wait_until_covered(position + 1, 1).await.unwrap_err().reason;
+    let reason = publisher.wait_until_witnessed(position + 1, 1).await.unwrap_err().reason;
     assert_eq!(reason, format!("the log ends at {position}"));
 }
 
@@ -284,7 +285,7 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     let position = append(&parts.bus).await;
     let waiting = publisher.clone();
     let first = parts.witnesses[0].clone();
-    let covered = tokio::spawn(async move { waiting.wait_until_covered(position, 1).await });
+    let covered = tokio::spawn(async move { waiting.wait_until_witnessed(position, 1).await });
     while first.last().is_none_or(|last| last.size < position) {
         tokio::task::yield_now().await;
     }

@@ -15,7 +15,7 @@ async fn a_checkpoint_is_saved_before_it_is_published() {
     *parts.keeper.broken.lock().unwrap() = Some("the disk is full".to_owned());
     let position = append(&parts.bus).await;
     // Signers get it anyway, because they save what they cosigned.
-    publisher.wait_until_covered(position, 1).await.unwrap();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
     assert_eq!(publisher.published(), None);
     while publisher.health().trouble.is_none() {
         tokio::task::yield_now().await;
@@ -122,10 +122,10 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     parts.board = CheckpointCache::new(kept.map(Arc::new));
     let publisher = parts.publish(on_demand());
     let signed = parts.keys.signature_count();
-    publisher.wait_until_covered(1, 1).await.unwrap();
+    publisher.wait_until_witnessed(1, 1).await.unwrap();
     assert!(publisher.published().is_some());
     assert_eq!(parts.keys.signature_count(), signed, "it is covered already");
     let position = append(&parts.bus).await;
-    publisher.wait_until_covered(position, 1).await.unwrap();
+    publisher.wait_until_witnessed(position, 1).await.unwrap();
     assert_eq!(parts.board.size(), position);
 }

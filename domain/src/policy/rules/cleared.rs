@@ -157,7 +157,7 @@ impl Policy {
 
     /// Returns how many observers must see a deposit.
     pub(crate) fn observers_of_deposit(&self, arrival: &ArrivedDeposit<'_>) -> u8 {
-        self.most_observers(arrival.network, |scope| self.concerns(scope, arrival))
+        self.max_observers(arrival.network, |scope| self.concerns(scope, arrival))
     }
 
     /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
@@ -169,10 +169,10 @@ impl Policy {
         asset: Asset,
     ) -> u8 {
         let ActiveWallet { network, tier, .. } = *holding;
-        self.most_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
+        self.max_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
 
-    fn most_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
+    fn max_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
         // Nobody else can see what a node of ours has.
         let rules = self.observer_rules().filter(|_| !network.has_own_node());
         let counts = rules.filter(|(rule, _)| applies(&rule.scope)).map(|(_, count)| count);

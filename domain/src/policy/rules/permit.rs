@@ -69,7 +69,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
                     "{network} has no confirmations, so nothing there becomes final"
                 ));
             }
-            let is_blocked = network.funds() == FundsModel::Nonces;
+            let is_blocked = network.funds() == FundsModel::AccountWithNonce;
             if is_blocked && !policy.cancellation_fees.contains_key(&network) {
                 reasons.push(format!(
                     "{network} has no cancellation fee, so a payment that became too cheap can block \

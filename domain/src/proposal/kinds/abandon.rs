@@ -44,7 +44,7 @@ impl ProposalAction for Abandon {
         quorums_under_way(state, self.transfer, governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         if let Some(batch) = state.transfer(id).batch() {
             return batch::refuse_member(batch);
@@ -55,7 +55,7 @@ impl ProposalAction for Abandon {
         // From now on signers sign only its cancellation. The quorum can be asked again, because signers refuse
         // expired approvals. Before signers have heard of the payment, it is stopped instead, which costs nothing.
         let approve = AbandonmentApproved { proposal: approved.id };
-        let events = state.ask_transfer(id, transfer::Command::ApproveAbandonment(approve))?;
+        let events = state.decide_transfer(id, transfer::Command::ApproveAbandonment(approve))?;
         let earlier = stuck::cancellation_proposal(state.transfer(id));
         Ok(events.and(payment::void(state, earlier, "it was approved again")?))
     }
@@ -83,13 +83,13 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
     let reason =
         format!("transaction {}, which others made, has spent what it needs", foreign.transaction);
     let exclude = transfer::Command::Exclude { reason: reason.clone() };
-    let ended = state.ask_transfer(id, exclude)?.and(holds::void(state, &request.intent)?);
+    let ended = state.decide_transfer(id, exclude)?.and(holds::void(state, &request.intent)?);
     let wallet = request.intent.wallet;
     let lose = wallet::Command::Lose { transfer: id, coins: foreign.utxos.clone() };
-    let mut events = ended.and(state.ask_wallet(wallet, lose)?);
+    let mut events = ended.and(state.decide_wallet(wallet, lose)?);
     if let Some(next) = foreign.next_nonce {
         let skipped = AccountNoncesSkipped { from: request.sender(), next };
-        events = events.and(state.ask_wallet(wallet, wallet::Command::SkipNonces(skipped))?);
+        events = events.and(state.decide_wallet(wallet, wallet::Command::SkipNonces(skipped))?);
     }
     Ok(events.and(payment::burn_all(state, transfer, &reason)?))
 }
@@ -98,13 +98,17 @@ impl ForeignTransaction {
     /// Refuses a transaction that can't have made the transfer impossible.
     fn check(&self, transfer: &Transfer) -> Result<(), Refusal> {
         match transfer.request().map(|request| request.intent.network().funds()) {
-            Some(FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled) => {
+            Some(
+                FundsModel::AccountWithMarker
+                | FundsModel::AccountWithExpiry
+                | FundsModel::NodeBalance,
+            ) => {
                 return ErrorCode::TransferState.refuse(
                     "on this network a payment can still take effect, whatever others do: abandon it without \
                      their transaction",
                 );
             }
-            Some(FundsModel::Outputs | FundsModel::Nonces) | None => {}
+            Some(FundsModel::Utxo | FundsModel::AccountWithNonce) | None => {}
         }
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         let txid = self.transaction.as_str();

@@ -16,10 +16,10 @@ pub struct AcceptList {
 }
 
 impl ProposalAction for AcceptList {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { list, sha256 } = self.clone();
         let accept = Command::Accept(Accepted { list, sha256, proposal: approved.id });
-        ask(Stream::Lists, &state.lists, accept)
+        decide_on(Stream::Lists, &state.lists, accept)
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> Message {

@@ -4,9 +4,9 @@ use super::prelude::*;
 use crate::counterparties::{Admitted, Counterparty};
 
 impl ProposalAction for Counterparty {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let admit = Admitted { counterparty: self.clone(), proposal: approved.id };
-        ask(Stream::Counterparties, &state.counterparties, admit)
+        decide_on(Stream::Counterparties, &state.counterparties, admit)
     }
 
     fn text(&self, _: &State, _: Names<'_>) -> Message {

@@ -121,7 +121,7 @@ fn take(
     check_part(claim, amount)?;
     state.freezes.check_client(claim.client)?;
     clients::check_request(state, claim.client, now)?;
-    let events = state.ask_account(account, Command::BookFrom { account, cause, amount })?;
+    let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
     cancellation::check_booking(state, account, amount)?;
     own_node::check_booking(state, account, amount)?;
     Ok(events)
@@ -133,7 +133,7 @@ fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Deci
     let claim = state.active_account(account)?;
     check_part(claim, amount)?;
     clients::check_active(state, claim.client)?;
-    state.ask_account(account, Command::BookTo { account, cause, amount })
+    state.decide_account(account, Command::BookTo { account, cause, amount })
 }
 
 /// The sums that the earlier bookings of one entry take from each account, and give to it.
@@ -205,7 +205,7 @@ impl ProposalAction for Booking {
         booking_quorums(state)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // An officer may have ended all bookings since this one was proposed.
         booking_quorums(state)?;
         self.check_sides(state)?;

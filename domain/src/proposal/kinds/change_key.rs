@@ -10,16 +10,19 @@ use crate::{
 impl ProposalAction for KeyChange {
     /// Begins the change. If one of its signers was quarantined since it was proposed, this still succeeds, and the
     /// first round fails.
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
-        state.ask_key(self.key, Command::Change(ChangeCommand::Approve))
+    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+        state.decide_key(self.key, Command::Change(ChangeCommand::Approve))
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
-        state.ask_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }))
+    fn on_abort(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
+        state.decide_key(
+            self.key,
+            Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }),
+        )
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

@@ -26,7 +26,7 @@ impl ProposalAction for ProposedClearance {
         clearance::check_proposed(state, &self.about, &self.check)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         clearance::approve(state, approved.id, self)
     }
 

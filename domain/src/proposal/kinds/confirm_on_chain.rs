@@ -29,7 +29,7 @@ impl ProposalAction for ConfirmOnChain {
         clearance::quorums(state, &ScreeningSubject::Transfer(transfer), governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         observers::check_open_to_officers(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";

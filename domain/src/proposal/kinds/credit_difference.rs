@@ -18,7 +18,7 @@ pub struct CreditDifference {
 }
 
 impl ProposalAction for CreditDifference {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { difference, amount } = *self;
         let unknown_owner = || {
             let reason = "it can't be credited, because no single address says whose it is";
@@ -52,7 +52,7 @@ impl ProposalAction for CreditDifference {
         };
         let credited = DifferenceCredited { difference, proposal: approved.id, amount };
         let credit = reconciliation::Command::Credit(credited);
-        let closed = ask(Stream::Reconciliation, &state.reconciliation, credit)?;
+        let closed = decide_on(Stream::Reconciliation, &state.reconciliation, credit)?;
         Ok(closed.and(deposits::credit_at_once(state, &seen)?))
     }
 

@@ -16,22 +16,22 @@ pub struct KeyCeremony {
 }
 
 impl ProposalAction for KeyCeremony {
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
-        state.ask_key(self.plan.key, Command::Approve)
+    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+        state.decide_key(self.plan.key, Command::Approve)
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
-        state.ask_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
+    fn on_abort(&self, state: &State, _: transfer::Command, reason: &str) -> DecisionResult {
+        state.decide_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> Message {
         match self.plan.protocol.scheme() {
-            KeyScheme::Cosigners => multisig(names, &self.plan, &self.cosigners),
-            KeyScheme::Shares | KeyScheme::Whole => ceremony(names, &self.plan),
+            KeyScheme::Multisig => multisig(names, &self.plan, &self.cosigners),
+            KeyScheme::Threshold | KeyScheme::SingleKey => ceremony(names, &self.plan),
         }
     }
 }

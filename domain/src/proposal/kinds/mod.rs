@@ -60,7 +60,7 @@ mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
         ErrorCode, Refusal, State, Stream,
-        decision::{DecisionResult, Events, ask},
+        decision::{DecisionResult, Events, decide_on},
         labels::LabelTarget,
         policy::Quorums,
         statement::{Message, Names, Phrase, phrase, quantity},
@@ -174,7 +174,7 @@ pub(crate) trait ProposalAction {
 
     /// Refuses what couldn't be carried out if it were approved now, so that nobody is asked about it.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        self.carry_out(state, if_approved).map(drop)
+        self.execute(state, if_approved).map(drop)
     }
 
     /// How many seconds it waits after its approval.
@@ -183,16 +183,16 @@ pub(crate) trait ProposalAction {
     }
 
     /// Returns what follows at once from a reached quorum.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult;
 
-    /// Whether more must happen after [`Self::carry_out`]. The proposal stays approved until then.
+    /// Whether more must happen after [`Self::execute`]. The proposal stays approved until then.
     fn stays_approved(&self) -> bool {
         false
     }
 
     /// Ends the transfer, the new key or the key change that a closed proposal was about. `end` is the command to a
     /// transfer.
-    fn call_off(&self, _state: &State, _end: Command, _reason: &str) -> DecisionResult {
+    fn on_abort(&self, _state: &State, _end: Command, _reason: &str) -> DecisionResult {
         Ok(Events::default())
     }
 

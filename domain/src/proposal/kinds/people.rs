@@ -10,7 +10,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 
 impl ProposalAction for PeopleChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
             let reason = format!(
@@ -20,7 +20,7 @@ impl ProposalAction for PeopleChange {
             return ErrorCode::ReservesState.refuse(reason);
         }
         let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
-        state.ask_charter(Command::ChangePeople(changed))
+        state.decide_charter(Command::ChangePeople(changed))
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> Message {

@@ -13,7 +13,7 @@ impl ProposalAction for Policy {
     }
 
     /// [`crate::Command::EnactPolicy`] puts it in force after its delay.
-    fn carry_out(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, _: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
         Ok(Events::default())
     }
 

@@ -8,7 +8,7 @@ use crate::decision::reserves;
 pub struct ProveReserves {}
 
 impl ProposalAction for ProveReserves {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         reserves::open(state, Some(approved.id))
     }
 

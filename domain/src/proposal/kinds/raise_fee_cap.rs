@@ -2,7 +2,7 @@
 
 use super::{
     prelude::*,
-    transfer::{least_arrival, payment_under_way, quorums_under_way},
+    transfer::{min_arrival, payment_under_way, quorums_under_way},
 };
 use crate::{
     Amount, Intent, TransferId,
@@ -34,17 +34,17 @@ impl ProposalAction for RaiseFeeCap {
     /// The fee cap must be higher than before, and the policy must allow it.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         let request = state.request(self.transfer)?;
-        state.ask_transfer(self.transfer, self.command(if_approved))?;
+        state.decide_transfer(self.transfer, self.command(if_approved))?;
         let raised_intent = Intent { fee_cap: self.fee_cap, ..request.intent.clone() };
         judge_again(state, &raised_intent, request)?.allowed().map(drop)
     }
 
     /// Account and wallet reserve more, unless the fee comes out of the amount.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         let intent = &state.request(id)?.intent;
         let sums = Intent { fee_cap: self.fee_cap, ..intent.clone() }.set_aside()?;
-        let events = state.ask_transfer(id, self.command(approved))?;
+        let events = state.decide_transfer(id, self.command(approved))?;
         if intent.includes_fee {
             return Ok(events);
         }
@@ -54,7 +54,7 @@ impl ProposalAction for RaiseFeeCap {
             return Ok(events);
         }
         let raise = wallet::Command::RaiseNonce(ReservationRaised { transfer: id, sums });
-        Ok(events.and(state.ask_wallet(intent.wallet, raise)?))
+        Ok(events.and(state.decide_wallet(intent.wallet, raise)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
@@ -69,7 +69,7 @@ impl ProposalAction for RaiseFeeCap {
                     phrase!("{}, all attempts together", quantity(state, fee_cap, native)),
                 )
                 .field("Until now:", quantity(state, request.intent.fee_cap, native))
-                .fields("Arrives:", least_arrival(state, &raised));
+                .fields("Arrives:", min_arrival(state, &raised));
         }
         message.and(payment_under_way(state, names, transfer))
     }

@@ -10,9 +10,9 @@ pub struct ReleaseKey {
 }
 
 impl ProposalAction for ReleaseKey {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let release = key::Command::Release { proposal: approved.id };
-        state.ask_key(self.key, release)
+        state.decide_key(self.key, release)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

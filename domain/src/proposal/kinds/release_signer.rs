@@ -13,9 +13,9 @@ pub struct ReleaseSigner {
 }
 
 impl ProposalAction for ReleaseSigner {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let release = Command::Release(Released { proposal: approved.id });
-        state.ask_signer(self.signer, release)
+        state.decide_signer(self.signer, release)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

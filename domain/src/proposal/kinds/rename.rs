@@ -11,7 +11,7 @@ pub struct Rename {
 }
 
 impl ProposalAction for Rename {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let Self { labelled, label } = self.clone();
         labels::record(state, LabelChanged { labelled, label, proposal: Some(approved.id) })
     }

@@ -9,7 +9,7 @@ use crate::{
 impl ProposalAction for Rotation {
     /// Earlier sweeps count towards the total, so a second rotation must ask for more than they used up.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        self.carry_out(state, if_approved)?;
+        self.execute(state, if_approved)?;
         let budget = state.budgets.get(&self.wallet).cloned().unwrap_or_default();
         let Self { fee_cap, fee_total, .. } = *self;
         if budget.left(fee_total) >= fee_cap {
@@ -23,11 +23,11 @@ impl ProposalAction for Rotation {
         ErrorCode::RotationInvalid.refuse(reason)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         check_wallets(state, self)?;
         let ApprovedProposal { id: proposal, maker, .. } = *approved;
         let rotate = wallet::Command::Rotate(RotationApproved { rotation: *self, proposal, maker });
-        state.ask_wallet(self.wallet, rotate)
+        state.decide_wallet(self.wallet, rotate)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

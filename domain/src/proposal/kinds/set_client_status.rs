@@ -18,7 +18,7 @@ pub struct SetClientStatus {
 }
 
 impl ProposalAction for SetClientStatus {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         if self.clients.is_empty() || self.clients.len() > MAX_CLIENTS {
             return clients::refuse(format!("name 1 to {MAX_CLIENTS} clients"));
         }
@@ -27,7 +27,7 @@ impl ProposalAction for SetClientStatus {
             let status = self.status.clone();
             let author = ClientStatusAuthor::Officers { proposal: approved.id };
             let set = ClientStatusSet { client, status, record: Some(self.record), author };
-            ask(Stream::Clients, &state.clients, set)
+            decide_on(Stream::Clients, &state.clients, set)
         };
         self.clients.iter().map(set).collect()
     }

@@ -9,9 +9,9 @@ use crate::{
 };
 
 impl ProposalAction for SignerChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
-        let events = state.ask_charter(Command::ChangeSigners(changed))?;
+        let events = state.decide_charter(Command::ChangeSigners(changed))?;
         check_use(state, self)?;
         let Self::Enrol(enrolment) = self else { return Ok(events) };
         Ok(events.and(enrol(state, enrolment, Some(approved.id))?))

@@ -42,16 +42,16 @@ impl ProposalAction for ProposedTransfer {
         self.delay_s
     }
 
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
-        state.ask_transfer(self.intent.transfer, Command::Approve)
+    fn execute(&self, state: &State, _: &ApprovedProposal<'_>) -> DecisionResult {
+        state.decide_transfer(self.intent.transfer, Command::Approve)
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(&self, state: &State, end: Command, _: &str) -> DecisionResult {
-        Ok(state.ask_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
+    fn on_abort(&self, state: &State, end: Command, _: &str) -> DecisionResult {
+        Ok(state.decide_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
@@ -79,7 +79,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
     Message::default()
         .field("PAY", quantity(state, intent.amount, intent.asset))
         .fields("Token:", token(state, intent))
-        .fields("Arrives:", least_arrival(state, intent))
+        .fields("Arrives:", min_arrival(state, intent))
         .field("To:", &intent.destination)
         .and(intent.request.as_ref().map(invoice_lines).unwrap_or_default())
         .and(call_lines(state, intent))
@@ -141,7 +141,7 @@ fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<P
 }
 
 /// States the least amount that arrives, if the fee comes out of the amount.
-pub(super) fn least_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
+pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
     intent.includes_fee.then(|| {
         let least = intent.amount_after_fee(intent.fee_cap).unwrap_or_default();
         let least = quantity(state, least, intent.asset);

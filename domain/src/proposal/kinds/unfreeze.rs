@@ -36,10 +36,10 @@ impl ProposalAction for Unfreeze {
     }
 
     /// Skips freezes that another proposal has lifted meanwhile, so that they don't block the rest.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let lift = |freeze: &FreezeId| {
             let lift = freeze::Command::Lift { freeze: *freeze, proposal: approved.id };
-            ask(Stream::Freezes, &state.freezes, lift)
+            decide_on(Stream::Freezes, &state.freezes, lift)
         };
         self.freezes.iter().filter(|id| state.freezes.get(**id).is_some()).map(lift).collect()
     }

@@ -41,14 +41,14 @@ impl ProposalAction for Withhold {
     }
 
     /// If the deposit was withheld before, only its destination changes.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
+    fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
         clearance::check_same_quorums(state, id, approved.quorums)?;
         self.check(state, approved)?;
         let account = AccountId::withheld(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
         let Deposit::Checking { seen, .. } = state.deposit(id) else {
-            return state.ask_account(account, restrict);
+            return state.decide_account(account, restrict);
         };
         // Whoever can spend a UTXO's native coins can spend its tokens too.
         if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
@@ -67,7 +67,7 @@ impl ProposalAction for Withhold {
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
         let withhold =
             deposit::Command::Withhold { account, ending: self.ending, proposal: approved.id };
-        let deposit_events = state.ask_deposit(id, withhold)?;
+        let deposit_events = state.decide_deposit(id, withhold)?;
         let is_new = !state.accounts.contains_key(&account);
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
         let account_events = decide_in_turn(state, account, commands)?;

@@ -63,7 +63,7 @@ struct State {
     /// The number of append calls that arrived, answered or not.
     appends: usize,
     /// 0 means no limit.
-    most_bytes: usize,
+    max_bytes: usize,
     not_of_the_leader: usize,
     /// The leader's port, if this is a follower.
     leader: Option<u16>,
@@ -146,7 +146,7 @@ impl ProtocolStandIn {
 
     /// Like the server's setting `MaxAppendSize`.
     pub(crate) fn limit_appends(&self, bytes: usize) {
-        self.state().most_bytes = bytes;
+        self.state().max_bytes = bytes;
     }
 
     pub(crate) fn events(&self, stream: &str) -> Vec<Recorded> {
@@ -340,8 +340,8 @@ impl State {
     ) -> Result<AppendResult, Status> {
         let bytes: usize =
             events.iter().map(|event| event.data.len() + event.custom_metadata.len()).sum();
-        if self.most_bytes > 0 && bytes > self.most_bytes {
-            let words = format!("Maximum Append Size of {} Exceeded.", self.most_bytes);
+        if self.max_bytes > 0 && bytes > self.max_bytes {
+            let words = format!("Maximum Append Size of {} Exceeded.", self.max_bytes);
             return Err(server_error(
                 Code::InvalidArgument,
                 &words,

@@ -154,7 +154,7 @@ impl Job for Screening {
     const NAME: &'static str = "screening";
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = ScreeningSubject;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<ScreeningSubject> {
         self.custody.read(|state| {

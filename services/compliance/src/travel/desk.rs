@@ -14,7 +14,7 @@ use crate::{
 use rand::{Rng as _, rngs::OsRng};
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_chains::{least_payment, messages};
+use strongroom_chains::{messages, min_payment};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
     clearance::{AddressOwnershipProof, ScreeningSubject},
@@ -180,7 +180,7 @@ impl ComplianceStore {
             return refuse(format!("{asset} isn't on {network}"));
         }
         let ten_to = |places: u8| 10_u128.saturating_pow(places.into());
-        let least = least_payment(network, asset, address);
+        let least = min_payment(network, asset, address);
         let least = least.map_err(|error| StoreError::Refused(error.to_string()))?;
         // A ten-thousandth of a coin, or more if the network demands it, and so many random digits that hardly any
         // other payment has them by chance.

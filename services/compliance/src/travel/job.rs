@@ -44,7 +44,7 @@ impl Job for TravelRuleService {
     /// Another institution can take half a minute to answer.
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = Task;
-    type Memory = ();
+    type Scratch = ();
 
     fn items(&self) -> Vec<Task> {
         let remembered = self.desk.tray(TASKS).scan().into_iter();

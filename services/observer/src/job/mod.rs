@@ -154,7 +154,7 @@ impl Job for Observer {
     /// A node reads all of its UTXOs to find those of the wallets. Each other call has a short limit of its own.
     const STEP_TIMEOUT: Duration = Duration::from_hours(6);
     type Item = ObserverItem;
-    type Memory = ObserverMemory;
+    type Scratch = ObserverMemory;
 
     fn items(&self) -> Vec<ObserverItem> {
         let chains = self.chains.keys().copied().map(ObserverItem::Chain);

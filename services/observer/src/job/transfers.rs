@@ -8,7 +8,7 @@ use strongroom_domain::{
     Digest, Network, State, Timestamp, TransferId, Txid, fact_content,
     observation::ChainFact,
     transfer::{Confirmed, ReturnPurpose, Transfer},
-    wallet::SingleUse,
+    wallet::ConflictKey,
 };
 use strongroom_rpc::{Inclusion, TransactionStatus};
 use strongroom_worker::{Next, StepError, Wait};
@@ -100,7 +100,7 @@ impl Observer {
         let context = TransferContext::from_state(state, id).ok()?;
         let policy = &state.charter.in_force().ok()?.policy;
         let attempts = context.decode_all().ok()?;
-        let has_nonce = matches!(context.shared().ok()?, Some(SingleUse::Nonce(_)));
+        let has_nonce = matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_)));
         let unpaying_transactions = context.attempts.complete.iter().filter(|(number, attempt)| {
             (excludes(has_nonce, attempt.returns, true)
                 || excludes(has_nonce, attempt.returns, false))

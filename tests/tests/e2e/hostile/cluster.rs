@@ -148,9 +148,9 @@ impl Cluster {
 
     fn make_key(&mut self, protocol: Protocol, holders: &[usize]) -> KeyId {
         match protocol.scheme() {
-            KeyScheme::Cosigners => panic!("a multisig key names its cosigners"),
-            KeyScheme::Shares => self.make_in_rounds(protocol, holders),
-            KeyScheme::Whole => {
+            KeyScheme::Multisig => panic!("a multisig key names its cosigners"),
+            KeyScheme::Threshold => self.make_in_rounds(protocol, holders),
+            KeyScheme::SingleKey => {
                 if holders == [HSM] {
                     self.signers[HSM].move_to_process();
                 }
@@ -169,11 +169,13 @@ impl Cluster {
     /// Creates a key, a wallet, an account and a funded address.
     pub(super) fn create_wallet(&mut self, network: Network) -> TestWallet {
         let (protocol, holders, signers) = match network.funds() {
-            FundsModel::Outputs => (Protocol::FrostSecp256k1Tr, vec![0, 1, 2], vec![0, 1]),
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
+            FundsModel::Utxo => (Protocol::FrostSecp256k1Tr, vec![0, 1, 2], vec![0, 1]),
+            FundsModel::AccountWithMarker
+            | FundsModel::AccountWithExpiry
+            | FundsModel::NodeBalance => {
                 unreachable!("no test runs there")
             }
-            FundsModel::Nonces => (Protocol::Pkcs11Secp256k1, vec![HSM], vec![HSM]),
+            FundsModel::AccountWithNonce => (Protocol::Pkcs11Secp256k1, vec![HSM], vec![HSM]),
         };
         self.create_wallet_with(network, protocol, &holders, &signers)
     }
@@ -239,7 +241,7 @@ impl Cluster {
     pub(super) fn signed(&self, wallet: &TestWallet, transfer: TransferId) -> AttemptSigned {
         let attempt = self.ledger.state.transfers[&transfer].attempts().unwrap().current.attempt;
         let protocol = self.ledger.state.keys[&wallet.key].existing().unwrap().plan.protocol;
-        let signatures = if protocol.scheme() == KeyScheme::Shares {
+        let signatures = if protocol.scheme() == KeyScheme::Threshold {
             self.signs(wallet, transfer)
         } else {
             match self.reader(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {

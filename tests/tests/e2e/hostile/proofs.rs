@@ -173,7 +173,7 @@ pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let log = cluster.ledger.state.charter.in_force().unwrap().log;
     let text = statement::spend_proof(log, key, 1, &active.public_key);
-    let signatures = if active.plan.protocol.scheme() == KeyScheme::Shares {
+    let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
         let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]

@@ -3,7 +3,7 @@
 
 use bitcoin::key::Keypair;
 use bitcoin::{PublicKey, ScriptBuf};
-use strongroom_domain::wallet::{OutPoint, SingleUse};
+use strongroom_domain::wallet::{ConflictKey, OutPoint};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
 use strongroom_rpc::{BroadcastOutcome, ChainNode, NftCandidates, RejectionReason, ScanScope};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE, CashNode};
@@ -100,7 +100,7 @@ async fn a_transaction_is_found_by_what_it_spends() {
     let coin = spender.receive(&node, 1_000_000);
     let since = node.height();
     let spend = spender.spend(&coin, &spender.script(), 990_000);
-    let single_use = SingleUse::Output(coin.outpoint());
+    let single_use = ConflictKey::Output(coin.outpoint());
     assert_eq!(client.spender(&single_use, since).await.unwrap(), None);
     client.submit(&spend.signed(), since).await.unwrap();
     assert_eq!(client.spender(&single_use, since).await.unwrap(), None, "it may still be lost");

@@ -333,7 +333,7 @@ impl AbandonedPayment {
     /// Nothing cancels a payment on Tron, so it must expire. The test node's clock is three hours behind: by everybody
     /// else's the payment has expired, but the chain has halted, and can still take it.
     fn must_expire(&self) -> bool {
-        self.network().funds() == FundsModel::Expiring
+        self.network().funds() == FundsModel::AccountWithExpiry
     }
 
     fn await_cancellation(&self, strongroom: &Deployment) {
@@ -384,9 +384,9 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Abando
         let state = if abandoned.must_expire() { "failed" } else { "abandoned" };
         strongroom.desk.wait_for(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
-        let least_balance = balance + amounts(network).0 - payment.fee_cap;
+        let min_balance = balance + amounts(network).0 - payment.fee_cap;
         let available = strongroom.desk.available(&payment.custody.account);
-        assert!(available >= least_balance, "{network}: only {available} are available");
+        assert!(available >= min_balance, "{network}: only {available} are available");
     }
 }
 

@@ -36,7 +36,7 @@ impl FromIterator<Self> for Events {
 
 /// Returns the events by which the aggregate of this stream answers a command. It knows nothing of the other events of
 /// the same decision.
-pub(crate) fn ask<A: Aggregate>(
+pub(crate) fn decide_on<A: Aggregate>(
     stream: Stream,
     aggregate: &A,
     command: A::Command,
@@ -46,45 +46,57 @@ pub(crate) fn ask<A: Aggregate>(
 }
 
 impl State {
-    pub(crate) fn ask_charter(&self, command: charter::Command) -> DecisionResult {
-        ask(Stream::Charter, &self.charter, command)
+    pub(crate) fn decide_charter(&self, command: charter::Command) -> DecisionResult {
+        decide_on(Stream::Charter, &self.charter, command)
     }
 
-    pub(crate) fn ask_account(&self, id: AccountId, command: account::Command) -> DecisionResult {
+    pub(crate) fn decide_account(
+        &self,
+        id: AccountId,
+        command: account::Command,
+    ) -> DecisionResult {
         let account = self.accounts.get(&id).unwrap_or(&account::Account::UNKNOWN);
-        ask(Stream::Account(id), account, command)
+        decide_on(Stream::Account(id), account, command)
     }
 
-    pub(crate) fn ask_wallet(&self, id: WalletId, command: wallet::Command) -> DecisionResult {
-        ask(Stream::Wallet(id), self.wallets.get(&id).unwrap_or(&wallet::Wallet::UNKNOWN), command)
+    pub(crate) fn decide_wallet(&self, id: WalletId, command: wallet::Command) -> DecisionResult {
+        decide_on(
+            Stream::Wallet(id),
+            self.wallets.get(&id).unwrap_or(&wallet::Wallet::UNKNOWN),
+            command,
+        )
     }
 
-    pub(crate) fn ask_signer(&self, id: SignerId, command: signer::Command) -> DecisionResult {
+    pub(crate) fn decide_signer(&self, id: SignerId, command: signer::Command) -> DecisionResult {
         let unknown = signer::Signer::default();
-        ask(Stream::Signer(id), self.signers.get(&id).unwrap_or(&unknown), command)
+        decide_on(Stream::Signer(id), self.signers.get(&id).unwrap_or(&unknown), command)
     }
 
-    pub(crate) fn ask_key(&self, id: KeyId, command: key::Command) -> DecisionResult {
-        ask(Stream::Key(id), self.key(id), command)
+    pub(crate) fn decide_key(&self, id: KeyId, command: key::Command) -> DecisionResult {
+        decide_on(Stream::Key(id), self.key(id), command)
     }
 
-    pub(crate) fn ask_proposal(
+    pub(crate) fn decide_proposal(
         &self,
         id: ProposalId,
         command: proposal::Command,
     ) -> DecisionResult {
-        ask(Stream::Proposal(id), self.proposal(id), command)
+        decide_on(Stream::Proposal(id), self.proposal(id), command)
     }
 
-    pub(crate) fn ask_deposit(&self, id: DepositId, command: deposit::Command) -> DecisionResult {
-        ask(Stream::Deposit(id), self.deposit(id), command)
+    pub(crate) fn decide_deposit(
+        &self,
+        id: DepositId,
+        command: deposit::Command,
+    ) -> DecisionResult {
+        decide_on(Stream::Deposit(id), self.deposit(id), command)
     }
 
-    pub(crate) fn ask_transfer(
+    pub(crate) fn decide_transfer(
         &self,
         id: TransferId,
         command: transfer::Command,
     ) -> DecisionResult {
-        ask(Stream::Transfer(id), self.transfer(id), command)
+        decide_on(Stream::Transfer(id), self.transfer(id), command)
     }
 }

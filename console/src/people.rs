@@ -279,7 +279,7 @@ fn group_names(state: &State) -> BTreeSet<String> {
 fn quorum(context: &PageContext) -> String {
     context.state(|state| {
         let Ok(charter) = state.charter.in_force() else { return String::new() };
-        let requirements = charter.governance.people.iter().map(|requirement| {
+        let requirements = charter.quorums.people.iter().map(|requirement| {
             format!("{} of the group “{}”", requirement.approvals, requirement.group)
         });
         requirements.collect::<Vec<_>>().join(" and ")

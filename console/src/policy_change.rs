@@ -95,7 +95,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     let differs = policy.rules != in_force.rules || policy.destinations != in_force.destinations;
     let adds = applied.iter().any(|edit| matches!(edit, PolicyEdit::AddDestination { .. }));
-    let quorum: Vec<_> = charter.governance.policy.iter().map(ToString::to_string).collect();
+    let quorum: Vec<_> = charter.quorums.policy.iter().map(ToString::to_string).collect();
     let wait = |seconds: u64| (seconds > 0).then(|| duration(seconds));
     let rivals = undecided_changes(&context).await?;
     let earlier = json!(applied).to_string();
@@ -107,7 +107,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_still_payable: applied.iter().any(|edit| removes_in_vain(&policy, edit)),
         has_rival: rivals.iter().any(|row| is_based_on(row, in_force)),
         quorum: quorum.join(" and "),
-        delay: wait(charter.governance.policy_delay_s),
+        delay: wait(charter.quorums.policy_delay_s),
         cooling_off: wait(policy.cooling_off_s()).filter(|_| adds),
         may_propose: context.may("propose-policy-change"),
         value_form: value_form(&policy, &earlier, refused.as_ref()),

@@ -70,7 +70,7 @@ rules! {
     QuorumUnmeetable = "quorum-unmeetable",
     /// The policy could be changed with fewer approvals than its own rules ask for.
     GovernanceTooWeak = "governance-too-weak",
-    /// The change of people, machines or governance would change nothing, or names somebody
+    /// The change of people, machines or quorums would change nothing, or names somebody
     /// unknown.
     PeopleChange = "people-change",
     /// The log has this edition or a later one already, or a program is too old for it.

@@ -1,8 +1,8 @@
-//! Changes of people, machines, governance, witnesses, programs, the log's keys and its edition. A change is made to a copy
+//! Changes of people, machines, quorums, witnesses, programs, the log's keys and its edition. A change is made to a copy
 //! of the charter first, and refused if that would be invalid, for example because too few people
-//! could approve something. `governance.rs` says who must approve changes.
+//! could approve something. `quorums.rs` says who must approve changes.
 
-use super::{CharterInForce, Governance, Person, Role, ServiceAccount, Witnessing};
+use super::{CharterInForce, GovernanceQuorums, Person, Role, ServiceAccount, Witnessing};
 use crate::{
     Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
 };
@@ -44,7 +44,7 @@ pub enum PeopleChange {
     RemoveMachine {
         machine: PersonId,
     },
-    ChangeGovernance(Governance),
+    ChangeQuorums(GovernanceQuorums),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
     ChangeWitnesses(Witnessing),
     /// Replaces the list of programs that signers may run. An empty list admits any program.
@@ -74,7 +74,7 @@ impl PeopleChange {
             Self::Invite { .. } => "invite",
             Self::EnrolMachine(_) => "enrol-machine",
             Self::RemoveMachine { .. } => "remove-machine",
-            Self::ChangeGovernance(_) => "change-governance",
+            Self::ChangeQuorums(_) => "change-quorums",
             Self::ChangeWitnesses(_) => "change-witnesses",
             Self::ChangePrograms { .. } => "change-programs",
             Self::ChangeLogKeys { .. } => "change-log-keys",
@@ -93,7 +93,7 @@ impl PeopleChange {
             | Self::RemoveKey { person, .. }
             | Self::Invite { person, .. }
             | Self::RemoveMachine { machine: person } => Some(*person),
-            Self::ChangeGovernance(_)
+            Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangePrograms { .. }
             | Self::ChangeLogKeys { .. }
@@ -169,11 +169,11 @@ impl CharterInForce {
                     return refuse(format!("no machine is enrolled as {machine}"));
                 }
             }
-            PeopleChange::ChangeGovernance(governance) => {
-                if self.governance == *governance {
-                    return refuse("this governance is already in force".to_owned());
+            PeopleChange::ChangeQuorums(quorums) => {
+                if self.quorums == *quorums {
+                    return refuse("these quorums are already in force".to_owned());
                 }
-                self.governance = governance.clone();
+                self.quorums = quorums.clone();
             }
             PeopleChange::ChangeWitnesses(witnessing) => {
                 if self.witnessing == *witnessing {

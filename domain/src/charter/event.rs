@@ -29,7 +29,7 @@ events! {
         pub policy: Policy,
     }
 
-    /// A quorum changed people, machines, governance or witnesses.
+    /// A quorum changed people, machines, quorums or witnesses.
     pub struct PeopleChanged = "charter.people-changed" {
         pub proposal: ProposalId,
         pub change: PeopleChange,

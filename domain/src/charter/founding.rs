@@ -2,7 +2,9 @@
 //! signers and the policy. Every approver except programs has signed it. Each signer's operator
 //! pins this entry's hash, so nobody can exchange the charter afterwards.
 
-use super::{CharterInForce, Enrolment, Founded, Governance, Person, Role, Witnessing, invalid};
+use super::{
+    CharterInForce, Enrolment, Founded, GovernanceQuorums, Person, Role, Witnessing, invalid,
+};
 use crate::{
     Bytes, ErrorCode, LogId, PersonId, Refusal, Timestamp,
     approval_key::VoteEvidence,
@@ -39,7 +41,7 @@ pub struct CharterText {
     pub signers: Vec<Enrolment>,
     /// Whose cosignatures make a checkpoint count, and for how long.
     pub witnessing: Witnessing,
-    pub governance: Governance,
+    pub quorums: GovernanceQuorums,
     pub policy: Policy,
 }
 
@@ -111,7 +113,7 @@ impl From<&CharterText> for CharterInForce {
             machines: BTreeMap::new(),
             signers: charter.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             programs: BTreeMap::new(),
-            governance: charter.governance.clone(),
+            quorums: charter.quorums.clone(),
             policy: charter.policy.clone(),
             destinations_since: since,
             witnessing: charter.witnessing.clone(),

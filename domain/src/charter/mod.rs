@@ -6,9 +6,9 @@ mod change;
 mod edition;
 mod event;
 mod founding;
-mod governance;
 mod machine;
 mod person;
+mod quorums;
 mod resumption;
 mod rights;
 mod signers;
@@ -20,9 +20,9 @@ pub(crate) use edition::check_edition_is_known;
 pub use edition::{NEWEST_EDITION, UnknownEdition};
 pub use event::*;
 pub use founding::{CharterText, FoundingSignature};
-pub use governance::Governance;
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
+pub use quorums::GovernanceQuorums;
 pub use resumption::{Resumption, ResumptionSignature};
 pub use signers::{Enrolment, SignerChange, SignerConnectivity};
 pub use witnessing::{
@@ -59,7 +59,7 @@ pub struct CharterInForce {
     /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub programs: BTreeMap<Digest, Label>,
-    pub governance: Governance,
+    pub quorums: GovernanceQuorums,
     pub policy: Policy,
     /// When each destination was added to the allowlist. 1970 for those of the founding, because
     /// they needn't cool off.

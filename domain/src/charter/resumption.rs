@@ -64,7 +64,7 @@ impl LogResumed {
 
     fn check_signatures(&self, charter: &CharterInForce) -> Result<(), Refusal> {
         // No quorum is stricter than the one for policies.
-        let quorums = charter.quorums(&charter.governance.policy);
+        let quorums = charter.quorums(&charter.quorums.policy);
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
             let person = charter.require_role(signature.person, Role::Approver)?;

@@ -1,6 +1,6 @@
-//! Checks that people, machines, governance and policy fit together.
+//! Checks that people, machines, quorums and policy fit together.
 
-use super::{CharterInForce, PeopleChange, Person, Role, governance, invalid};
+use super::{CharterInForce, PeopleChange, Person, Role, invalid, quorums};
 use crate::{
     Bytes, ErrorCode, PersonId, Refusal,
     approval_key::ApprovalKey,
@@ -20,7 +20,7 @@ impl CharterInForce {
         self.groups_of(|person| person.can_approve() && !person.program)
     }
 
-    /// The people who meet requirements of [`Self::governance`].
+    /// The people who meet requirements of the [`GovernanceQuorums`](super::GovernanceQuorums).
     pub fn quorums(&self, requirements: &[Requirement]) -> Quorums {
         Quorums::resolve(requirements, &self.groups_without_programs())
     }
@@ -94,7 +94,7 @@ impl CharterInForce {
             machine.check()?;
         }
         self.check_keys()?;
-        self.check_governance()?;
+        self.check_quorums()?;
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
@@ -163,20 +163,20 @@ impl CharterInForce {
         }
     }
 
-    fn check_governance(&self) -> Result<(), Refusal> {
-        let governance = &self.governance;
+    fn check_quorums(&self) -> Result<(), Refusal> {
+        let quorums = &self.quorums;
         let is_administrator = |person: &Person| person.roles.contains(&Role::Administrator);
         if !self.people.values().any(is_administrator) {
             return ErrorCode::LastAdministrator.refuse("nobody would be an administrator");
         }
-        if governance.policy_delay_s > governance::MAX_DELAY_S {
+        if quorums.policy_delay_s > quorums::MAX_DELAY_S {
             return invalid("a new policy can wait for 30 days at most");
         }
         let groups = self.groups_without_programs();
-        for (what, list) in governance.lists() {
+        for (what, list) in quorums.lists() {
             self.check_meetable(what, false, list, &groups)?;
         }
-        let approvals = Quorums::resolve(&governance.policy, &groups).approvals();
+        let approvals = Quorums::resolve(&quorums.policy, &groups).approvals();
         let of_rules = self.policy.required().map(|(_, requirements)| requirements);
         let approvals_by_rule =
             of_rules.chain([self.policy.bookings.as_slice()]).map(|requirements| {

@@ -61,7 +61,7 @@ fn founded() -> Founded {
             people: vec![approver(ANN, 1), approver(BEN, 2), person(ADA, Role::Administrator)],
             signers: Vec::new(),
             witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
-            governance: Governance {
+            quorums: GovernanceQuorums {
                 policy: two(),
                 people: two(),
                 keys: two(),

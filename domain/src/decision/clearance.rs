@@ -489,7 +489,7 @@ pub(crate) fn quorums(
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;
         if is_listed == Some(true) {
             let charter = state.charter.in_force()?;
-            return Ok(charter.quorums(&charter.governance.release));
+            return Ok(charter.quorums(&charter.quorums.release));
         }
     }
     if let ScreeningSubject::Transfer(id) = about

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
-    charter::{CharterInForce, Governance, Person, Role, Witnessing},
+    charter::{CharterInForce, GovernanceQuorums, Person, Role, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
     statement::{self, ProposalContext, SignedAnswer},
@@ -70,7 +70,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         signers: BTreeMap::new(),
         machines: BTreeMap::new(),
         programs: BTreeMap::new(),
-        governance: Governance {
+        quorums: GovernanceQuorums {
             policy: Vec::new(),
             people: Vec::new(),
             keys: Vec::new(),

@@ -1,10 +1,12 @@
-//! People, governance and witnesses in words.
+//! People, quorums and witnesses in words.
 
 use super::{Message, Phrase, duration, phrase};
 use crate::{
     Digest,
     approval_key::ApprovalKey,
-    charter::{CharterInForce, Cosignatures, Enrolment, Governance, Person, WitnessAlgorithm},
+    charter::{
+        CharterInForce, Cosignatures, Enrolment, GovernanceQuorums, Person, WitnessAlgorithm,
+    },
     policy::Requirement,
     signer::SignerBuild,
 };
@@ -37,8 +39,8 @@ pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
     phrase!("SHA-256 {}{}", program, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
 }
 
-pub(crate) fn governance(governance: &Governance) -> Message {
-    let Governance { policy, people, keys, release, compliance, policy_delay_s } = governance;
+pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
+    let GovernanceQuorums { policy, people, keys, release, compliance, policy_delay_s } = quorums;
     let needs = |what: &'static str, list: &[Requirement]| {
         phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("nobody"))
     };

@@ -2,7 +2,7 @@
 
 use super::{
     Message,
-    charter::{describe_person, describe_running, governance, witnesses},
+    charter::{describe_person, describe_running, quorums, witnesses},
     phrase, policy,
 };
 use crate::{
@@ -31,7 +31,7 @@ pub fn founding(charter: &CharterText) -> String {
         .line("who cosigns the log:")
         .and(witnesses(&CharterInForce::from(charter)))
         .line("who must agree:")
-        .and(governance(&charter.governance))
+        .and(quorums(&charter.quorums))
         .line(phrase!("policy with SHA-256 {}:", policy::hash(&charter.policy)))
         .and(policy::whole(&charter.policy))
         .to_string()

@@ -9,7 +9,7 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
     approval_key::ApprovalKey,
     charter::{
-        CharterText, Enrolment, Founded, FoundingSignature, Governance, ML_DSA_44_KEY_BYTES,
+        CharterText, Enrolment, Founded, FoundingSignature, GovernanceQuorums, ML_DSA_44_KEY_BYTES,
         NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity, WitnessAlgorithm,
         Witnessing,
     },
@@ -104,9 +104,9 @@ pub fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
 }
 
 /// A group that decides everything, with so many approvals.
-pub fn governance(approvals: u8, group: &str) -> Governance {
+pub fn quorums(approvals: u8, group: &str) -> GovernanceQuorums {
     let quorum = || quorum(approvals, group);
-    Governance {
+    GovernanceQuorums {
         policy: quorum(),
         people: quorum(),
         keys: quorum(),
@@ -166,7 +166,7 @@ pub fn charter() -> CharterText {
                 },
             ],
         },
-        governance: governance(2, "board"),
+        quorums: quorums(2, "board"),
         policy: policy(),
     }
 }

@@ -68,7 +68,7 @@ pub fn charter_with_officers() -> CharterText {
             person(COM, &[Role::Compliance], &[]),
             person(ADA, &[Role::Administrator], &[]),
         ],
-        governance: governance(2, "treasury"),
+        quorums: quorums(2, "treasury"),
         policy: policy_with_delays(),
         ..charter()
     }

@@ -279,7 +279,7 @@ fn what_a_client_gets_covers_their_shortfall_first() {
 /// Opens a booking that two must approve. After the first approval, an officer demands these approvals.
 fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
     let mut charter = charter_with_officers();
-    charter.governance.policy = quorum(3, "treasury");
+    charter.quorums.policy = quorum(3, "treasury");
     charter.policy.bookings = quorum(2, "treasury");
     let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();

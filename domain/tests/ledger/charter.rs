@@ -37,7 +37,7 @@ fn every_founding_approver_signs() {
 #[test]
 fn a_founding_signature_is_over_the_whole_charter() {
     let mut founded = founded(charter(), &FOUNDERS);
-    founded.charter.governance.policy_delay_s = 1;
+    founded.charter.quorums.policy_delay_s = 1;
     refused(founded, ErrorCode::CharterSignature);
 }
 
@@ -81,7 +81,7 @@ fn an_inconsistent_charter_is_refused() {
     let key = ApprovalKey::Ed25519 { key: public(&key_of(AUDITOR.0)) };
     refused(changed(|c| c.people[0].approval_keys.push(key)), invalid);
     let unmeetable = ErrorCode::QuorumUnmeetable;
-    refused(changed(|c| c.governance.keys = quorum(2, "nobody")), unmeetable);
+    refused(changed(|c| c.quorums.keys = quorum(2, "nobody")), unmeetable);
     refused(changed(|c| c.people[2].approval_keys.clear()), unmeetable);
     refused(changed(|c| c.people.retain(|person| person.id != CAT)), unmeetable);
     refused(changed(|c| c.people.retain(|person| person.id != ADA)), ErrorCode::LastAdministrator);

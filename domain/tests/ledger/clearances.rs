@@ -37,8 +37,8 @@ const FRESH_S: u64 = 600;
 /// An institution with a compliance server. Two people answer for it, and three lift freezes.
 pub(crate) fn book_with_compliance_server() -> TestLedger {
     let mut charter = charter_with_officers();
-    charter.governance.compliance = quorum(2, "treasury");
-    charter.governance.release = quorum(3, "treasury");
+    charter.quorums.compliance = quorum(2, "treasury");
+    charter.quorums.release = quorum(3, "treasury");
     let ledger = TestLedger::new(charter);
     let mut ledger = ledger.create_wallets().fund();
     let machine = ServiceAccount {

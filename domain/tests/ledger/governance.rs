@@ -8,7 +8,9 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, ErrorCode, Event, PersonId, ProposalId,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    charter::{Governance, OutsideWitness, PeopleChange, Person, Role, ServiceAccount, Witnessing},
+    charter::{
+        GovernanceQuorums, OutsideWitness, PeopleChange, Person, Role, ServiceAccount, Witnessing,
+    },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
     statement::Answer,
@@ -116,7 +118,7 @@ fn answer_with(
 /// An institution whose policies wait before they come into force.
 fn book_with_policy_delay() -> TestLedger {
     let mut charter = charter_with_officers();
-    charter.governance.policy_delay_s = DELAY_S;
+    charter.quorums.policy_delay_s = DELAY_S;
     let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }
@@ -320,8 +322,8 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let mut ledger = TestLedger::with_officers();
     let three = vec![Requirement { approvals: 3, group: label("treasury") }];
     let change_quorum = |policy: &[Requirement]| {
-        let governance = charter_with_officers().governance;
-        PeopleChange::ChangeGovernance(Governance { policy: policy.to_vec(), ..governance })
+        let quorums = charter_with_officers().quorums;
+        PeopleChange::ChangeQuorums(GovernanceQuorums { policy: policy.to_vec(), ..quorums })
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // If Ann makes the request, only three are left.
@@ -610,9 +612,9 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     policy.rules.push(PolicyRule { id, scope, demand: Approvals { require }.into() });
     let command = propose(&ledger, 1, Subject::PolicyChange(policy.clone()));
     ledger.refused(command, ErrorCode::GovernanceTooWeak);
-    let mut strict = charter_with_officers().governance;
+    let mut strict = charter_with_officers().quorums;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
-    change(&mut ledger, 2, PeopleChange::ChangeGovernance(strict));
+    change(&mut ledger, 2, PeopleChange::ChangeQuorums(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
     Intent, LogId, Network, PersonId, RecordedEntry, Timestamp, Token,
-    charter::{Governance, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
+    charter::{GovernanceQuorums, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     check_deposit_observed,
     clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
@@ -84,10 +84,10 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
     if !charter.people.contains_key(&COM) {
         change(&mut ledger, 0xd4, PeopleChange::Enrol(person(COM, &[Role::Compliance], &[])));
     }
-    if charter.governance.compliance.is_empty() {
-        let compliance = charter.governance.people.clone();
-        let governance = Governance { compliance, ..charter.governance };
-        change(&mut ledger, 0xd5, PeopleChange::ChangeGovernance(governance));
+    if charter.quorums.compliance.is_empty() {
+        let compliance = charter.quorums.people.clone();
+        let quorums = GovernanceQuorums { compliance, ..charter.quorums };
+        change(&mut ledger, 0xd5, PeopleChange::ChangeQuorums(quorums));
     }
     let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
     enact(&mut ledger, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));

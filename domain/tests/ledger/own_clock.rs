@@ -14,7 +14,7 @@ const DAY: u64 = 86_400;
 fn book_with_rule(rule: PolicyRule) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.push(rule);
-    charter.governance.policy = quorum(3, "treasury");
+    charter.quorums.policy = quorum(3, "treasury");
     let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }

@@ -110,8 +110,8 @@ fn programs_approve_bookings_if_the_policy_asks_them() {
 #[test]
 fn programs_count_as_nobody_in_governance() {
     let mut ledger = book_with_programs();
-    let by_programs = governance(2, "programs");
-    let theirs = people(&ledger, PeopleChange::ChangeGovernance(by_programs));
+    let by_programs = quorums(2, "programs");
+    let theirs = people(&ledger, PeopleChange::ChangeQuorums(by_programs));
     ledger.refused(theirs, ErrorCode::QuorumUnmeetable);
 }
 

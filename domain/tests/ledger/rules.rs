@@ -29,7 +29,7 @@ fn two_a_day() -> PolicyRule {
 fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
     let mut charter = charter_with_officers();
     charter.policy.rules.extend(rules);
-    charter.governance.policy = quorum(3, "treasury");
+    charter.quorums.policy = quorum(3, "treasury");
     let ledger = TestLedger::new(charter);
     ledger.create_wallets().fund()
 }

@@ -14,7 +14,9 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
     PersonId, Position,
     approval_key::ApprovalKey,
-    charter::{CharterText, Governance, PeopleChange, Person, Resumption, Role, ServiceAccount},
+    charter::{
+        CharterText, GovernanceQuorums, PeopleChange, Person, Resumption, Role, ServiceAccount,
+    },
     freeze::{self, FreezeScope},
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, FeeCap, Policy, PolicyRule, RuleEffect, Scope, Visits},
@@ -155,10 +157,10 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
         networks: vec!["192.0.2.0/24".to_owned()],
         expires_at: "2027-01-01T00:00:00.000000Z".parse().unwrap(),
     };
-    let governance = Governance {
+    let quorums = GovernanceQuorums {
         policy: quorum(3, "treasury"),
         policy_delay_s: 86_400,
-        ..governance(2, "treasury")
+        ..quorums(2, "treasury")
     };
     let roles = [Role::Approver, Role::Officer].into();
     let mut witnessing = charter_with_officers().witnessing;
@@ -171,7 +173,7 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
         PeopleChange::RemoveKey { person: DAN, key: public(&key_of(DAN.0)) },
         PeopleChange::Invite { person: CAT, invitation: Digest([9; 32]) },
         PeopleChange::EnrolMachine(machine),
-        PeopleChange::ChangeGovernance(governance),
+        PeopleChange::ChangeQuorums(quorums),
         PeopleChange::ChangeWitnesses(witnessing),
         crate::signer_programs::admit(&[Digest([1; 32])]),
         new_log_keys(),
@@ -271,9 +273,9 @@ fn no_two_charters_read_alike() {
         &|c| c.people[1].groups = [label("other")].into(),
         &|c| c.people[1].roles.clear(),
         &|c| c.people[0].invitation = Some(Digest([1; 32])),
-        &|c| c.governance.people[0].approvals = 3,
-        &|c| c.governance.release[0].group = label("other"),
-        &|c| c.governance.policy_delay_s = 1,
+        &|c| c.quorums.people[0].approvals = 3,
+        &|c| c.quorums.release[0].group = label("other"),
+        &|c| c.quorums.policy_delay_s = 1,
         &|c| drop(c.policy.rules.pop()),
         &|c| {
             let asset = network.native_asset();

@@ -131,7 +131,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         "ledger": ledger.collect::<Vec<_>>(),
         "assets": verifier.books().assets(),
         "policy": charter.policy,
-        "governance": charter.governance,
+        "quorums": charter.quorums,
         "people": charter.people.values().collect::<Vec<_>>(),
         "witnessing": charter.witnessing,
         "cosignatures": charter.cosignatures_by_threshold(),
@@ -187,8 +187,8 @@ fn print_charter(charter: &CharterInForce) {
         let keys = person.approval_keys.len();
         print_line(&format!("  {} {} ({keys} approval keys)", person.id, roles.join(", ")));
     }
-    print_line("\ngovernance");
-    print_indented(&charter.governance);
+    print_line("\nquorums");
+    print_indented(&charter.quorums);
     let witnessing = &charter.witnessing;
     print_line(&format!("\nwitnesses     every signer, {} outside", witnessing.outside.len()));
     for Cosignatures { threshold, needed, spare } in charter.cosignatures_by_threshold() {

@@ -238,7 +238,7 @@ fn specification(
     let enrolments: Vec<_> =
         signers.iter().map(|signer| format!("{:?}", signer.enrolment())).collect();
     let mut text = format!("name = \"quick-start\"\nsigners = [{}]\n", enrolments.join(", "));
-    text.push_str("\n[governance]\npolicy_delay_s = 0\n");
+    text.push_str("\n[quorums]\npolicy_delay_s = 0\n");
     for list in ["policy", "people", "keys", "release", "compliance"] {
         let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"approvers\" }}]");
     }

@@ -374,8 +374,8 @@ impl Cast {
         ]);
         let mut charter = charter_for(self.log, signers, self.policy(1, false));
         charter.people = people;
-        charter.governance.compliance = quorum(2, "board");
-        charter.governance.policy_delay_s = POLICY_DELAY_S;
+        charter.quorums.compliance = quorum(2, "board");
+        charter.quorums.policy_delay_s = POLICY_DELAY_S;
         genesis_command(charter)
     }
 }

@@ -40,8 +40,8 @@ pub struct ForeignTransaction {
 }
 
 impl ProposalAction for Abandon {
-    fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        quorums_under_way(state, self.transfer, governance)
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        quorums_under_way(state, self.transfer, default_quorums)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {

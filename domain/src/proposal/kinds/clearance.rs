@@ -18,8 +18,8 @@ pub struct ProposedClearance {
 }
 
 impl ProposalAction for ProposedClearance {
-    fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        clearance::quorums(state, &self.about, governance)
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        clearance::quorums(state, &self.about, default_quorums)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {

@@ -98,7 +98,7 @@ macro_rules! proposal_kinds {
             pub(crate) fn quorums(&self, state: &State) -> Result<Quorums, Refusal> {
                 let charter = state.charter.in_force()?;
                 let requirements = match self {
-                    $(Self::$variant(_) => &charter.governance.$decides,)*
+                    $(Self::$variant(_) => &charter.quorums.$decides,)*
                 };
                 self.question().quorums(state, charter.quorums(requirements))
             }
@@ -117,8 +117,8 @@ macro_rules! proposal_kinds {
 }
 
 proposal_kinds! {
-    // The name in the log, the type of the question, the roles that may ask it, and the list of the charter's
-    // governance that says who decides. The policy says who decides about transfers and bookings, so the list in their
+    // The name in the log, the type of the question, the roles that may ask it, and the list of the governance
+    // quorums that says who decides. The policy says who decides about transfers and bookings, so the list in their
     // rows isn't used.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
     "book" = Book(Booking), [Initiator] => release;
@@ -167,9 +167,9 @@ pub(crate) struct ApprovedProposal<'a> {
 
 /// What all kinds of proposals have in common.
 pub(crate) trait ProposalAction {
-    /// Returns who decides. `governance` are the quorums that the charter names for this kind.
-    fn quorums(&self, _state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        Ok(governance)
+    /// Returns who decides. `default_quorums` are the quorums that the charter names for this kind.
+    fn quorums(&self, _state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        Ok(default_quorums)
     }
 
     /// Refuses what couldn't be carried out if it were approved now, so that nobody is asked about it.

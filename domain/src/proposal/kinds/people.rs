@@ -1,11 +1,11 @@
-//! Changes people, machines, governance, witnesses, programs, the log's keys or its edition. Approvers read the present state and the new one.
+//! Changes people, machines, quorums, witnesses, programs, the log's keys or its edition. Approvers read the present state and the new one.
 
 use super::prelude::*;
 use crate::{
     Bytes, Digest, PersonId,
     charter::{CharterInForce, Command, PeopleChange, PeopleChanged, ServiceAccount},
     policy::Label,
-    statement::charter::{describe_key, describe_person, governance, witnesses},
+    statement::charter::{describe_key, describe_person, quorums, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,11 +63,9 @@ fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> M
         PeopleChange::RemoveMachine { machine } => message
             .field("REMOVE", phrase!("the machine {}", machine))
             .and(charter.machines.get(machine).map(describe_machine).unwrap_or_default()),
-        PeopleChange::ChangeGovernance(next) => before_and_after(
-            "CHANGE WHO MUST AGREE",
-            governance(&charter.governance),
-            governance(next),
-        ),
+        PeopleChange::ChangeQuorums(next) => {
+            before_and_after("CHANGE WHO MUST AGREE", quorums(&charter.quorums), quorums(next))
+        }
         PeopleChange::ChangeWitnesses(next) => {
             let next = CharterInForce { witnessing: next.clone(), ..charter.clone() };
             before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(charter), witnesses(&next))

@@ -9,7 +9,7 @@ impl ProposalAction for Policy {
     }
 
     fn delay_s(&self, charter: &CharterInForce) -> u64 {
-        charter.governance.policy_delay_s
+        charter.quorums.policy_delay_s
     }
 
     /// [`crate::Command::EnactPolicy`] puts it in force after its delay.

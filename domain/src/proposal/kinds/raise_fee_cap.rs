@@ -27,8 +27,8 @@ impl RaiseFeeCap {
 }
 
 impl ProposalAction for RaiseFeeCap {
-    fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        quorums_under_way(state, self.transfer, governance)
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        quorums_under_way(state, self.transfer, default_quorums)
     }
 
     /// The fee cap must be higher than before, and the policy must allow it.

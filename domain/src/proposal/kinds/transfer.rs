@@ -197,11 +197,11 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
 
 /// Returns who decides about a transfer under way: the quorums that approved it. Nobody approved a
 /// sweep, a payment's approvals are used up after its first confirmation, and programs decide only
-/// whether to pay. Then those of the charter's governance decide.
+/// whether to pay. Then the governance quorums decide.
 pub(super) fn quorums_under_way(
     state: &State,
     id: TransferId,
-    governance: Quorums,
+    default_quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
     let unknown = || Refusal::new(ErrorCode::TransferState, "there is no such transfer under way");
     let request = state.transfer(id).request().ok_or_else(unknown)?;
@@ -212,5 +212,5 @@ pub(super) fn quorums_under_way(
     {
         return Ok(answers.opened.quorums.clone());
     }
-    Ok(governance)
+    Ok(default_quorums)
 }

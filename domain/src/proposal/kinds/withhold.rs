@@ -22,8 +22,8 @@ pub struct Withhold {
 }
 
 impl ProposalAction for Withhold {
-    fn quorums(&self, state: &State, governance: Quorums) -> Result<Quorums, Refusal> {
-        clearance::quorums(state, &ScreeningSubject::Deposit(self.deposit), governance)
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        clearance::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {

@@ -81,7 +81,7 @@ impl OfficerDirective {
             }
         }
         let groups = charter.groups_without_programs();
-        let quorums = Quorums::resolve(&charter.governance.compliance, &groups);
+        let quorums = Quorums::resolve(&charter.quorums.compliance, &groups);
         if quorums.satisfied_by(&signed) {
             return Ok(());
         }

@@ -38,7 +38,7 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, PersonId,
-    charter::{Governance, PeopleChange, Role},
+    charter::{GovernanceQuorums, PeopleChange, Role},
     clearance::{Answered, ClearanceEvent, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
@@ -106,9 +106,9 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     }
     keep_time(ledger);
     let charter = ledger.state.charter.in_force().unwrap();
-    let compliance = charter.governance.policy.clone();
-    let governance = Governance { compliance, ..charter.governance.clone() };
-    ledger.pass_proposal(Subject::People(PeopleChange::ChangeGovernance(governance)));
+    let compliance = charter.quorums.policy.clone();
+    let quorums = GovernanceQuorums { compliance, ..charter.quorums.clone() };
+    ledger.pass_proposal(Subject::People(PeopleChange::ChangeQuorums(quorums)));
     ledger.enroll_service_account(SERVER, Role::Compliance, None);
     let roles = [Role::Initiator, Role::Compliance].into();
     let rights = PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() };

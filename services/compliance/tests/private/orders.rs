@@ -14,7 +14,7 @@ const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
 /// A log whose charter lets two of three people decide for compliance.
 fn state() -> State {
     let mut charter = charter_for(LOG, (1..=4).map(simulated_signer).collect(), genesis::policy());
-    charter.governance.compliance = quorum(2, "board");
+    charter.quorums.compliance = quorum(2, "board");
     TestLedger::starting_at(day(0), charter).state
 }
 

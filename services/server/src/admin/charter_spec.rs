@@ -19,8 +19,8 @@ use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
     charter::{
-        CharterText, Enrolment, Governance, OutsideWitness, Person, Role, SignerConnectivity,
-        Witnessing,
+        CharterText, Enrolment, GovernanceQuorums, OutsideWitness, Person, Role,
+        SignerConnectivity, Witnessing,
     },
     policy::Label,
     signer::SignerBuild,
@@ -38,7 +38,7 @@ pub(crate) struct CharterSpec {
     signers: Vec<PathBuf>,
     #[serde(default)]
     witnessing: WitnessingSpec,
-    governance: Governance,
+    quorums: GovernanceQuorums,
     policy: PolicySource,
 }
 
@@ -221,7 +221,7 @@ impl CharterSpec {
             people,
             signers,
             witnessing,
-            governance: self.governance,
+            quorums: self.quorums,
             policy,
         };
         charter.check()?;
@@ -291,9 +291,9 @@ mod tests {
         )
     }
 
-    fn specification(governance: &str) -> String {
+    fn specification(quorums: &str) -> String {
         format!(
-            "name = \"bank\"\n{}[governance]\npolicy_delay_s = 3600\n{governance}\
+            "name = \"bank\"\n{}[quorums]\npolicy_delay_s = 3600\n{quorums}\
          [witnessing]\nmax_age_s = 60\n\
          outside = [{{ name = \"w.example\", algorithm = \"ed25519\", key = \"{}\" }}]\n\
          [policy]\nschema = 1\nproposals-stay-open = \"24h\"\n\
@@ -304,7 +304,7 @@ mod tests {
         )
     }
 
-    const GOVERNANCE: &str = "policy = [{ approvals = 2, group = \"treasury\" }]\n\
+    const QUORUMS: &str = "policy = [{ approvals = 2, group = \"treasury\" }]\n\
                      people = [{ approvals = 2, group = \"treasury\" }]\n\
                      keys = [{ approvals = 2, group = \"treasury\" }]\n\
                      release = [{ approvals = 2, group = \"treasury\" }]\n";
@@ -315,9 +315,9 @@ mod tests {
 
     #[test]
     fn a_specification_becomes_a_charter() {
-        let drafted = draft(&specification(GOVERNANCE)).unwrap();
+        let drafted = draft(&specification(QUORUMS)).unwrap();
         let charter = &drafted.charter;
-        assert_eq!(charter.governance.policy_delay_s, 3_600);
+        assert_eq!(charter.quorums.policy_delay_s, 3_600);
         assert_eq!(charter.policy.rules.len(), 2);
         assert_eq!((charter.witnessing.max_age_s, charter.witnessing.outside.len()), (60, 1));
         let approves_with = |name: &str, key: &str| {
@@ -330,12 +330,12 @@ mod tests {
 
     #[test]
     fn quorums_that_nobody_could_reach_are_refused() {
-        let strangers = GOVERNANCE.replace("treasury", "nobody");
-        let refusal = |governance: &str| {
-            draft(&specification(governance)).err().unwrap().downcast::<Refusal>().unwrap()
+        let strangers = QUORUMS.replace("treasury", "nobody");
+        let refusal = |quorums: &str| {
+            draft(&specification(quorums)).err().unwrap().downcast::<Refusal>().unwrap()
         };
         assert_eq!(refusal(&strangers).rule, ErrorCode::QuorumUnmeetable);
-        let weak = GOVERNANCE.replacen("approvals = 2", "approvals = 1", 1);
+        let weak = QUORUMS.replacen("approvals = 2", "approvals = 1", 1);
         assert!(draft(&specification(&weak)).is_err_and(|error| error.is::<Refusal>()));
     }
 }

@@ -153,11 +153,11 @@ async fn forty_requests_during_a_pause_become_one_message() {
 async fn a_compliance_officer_hears_of_a_held_deposit() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let governance = json!({ "change-governance": {
+    let quorums = json!({ "change-quorums": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(governance).unwrap()]);
+    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
     let rules = json!({
         "lists": { "need": ["own"], "max_age_s": 172_800, "names_at": 92 },
         "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },

@@ -203,11 +203,11 @@ async fn only_observers_report_blocks_of_networks_with_a_node() {
 async fn an_officer_proposes_to_stand_in_for_observers() {
     let home = home_with_observer();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let governance = json!({ "change-governance": {
+    let quorums = json!({ "change-quorums": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(governance).unwrap()]);
+    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
     let deposit = AwaitedDeposit::record(&home);
     let officer = home.token_as(Role::Compliance);
     let server = home.serve().await;

@@ -288,11 +288,11 @@ pub(crate) fn proposal(page: &str, kind: &str) -> Value {
 async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
-    let governance = json!({ "change-governance": {
+    let quorums = json!({ "change-quorums": {
         "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(governance).unwrap()]);
+    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
     let officer = home.token_as(Role::Compliance);
     let server = home.serve().await;
     let read = async |path: &str| server.raw(path, Some(&officer)).await.text();

@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    genesis::{governance, quorum, rule},
+    genesis::{quorum, quorums, rule},
     names::{ANN, BEN, MAKER, OLA, clock, public},
 };
 use strongroom_signer_testkit::{
@@ -199,10 +199,7 @@ fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
     }
     // Both the policy of the approval and the current one must allow a payment.
     enlarge_board(&mut cluster.ledger);
-    agree(
-        &mut cluster.ledger,
-        Subject::People(PeopleChange::ChangeGovernance(governance(3, "board"))),
-    );
+    agree(&mut cluster.ledger, Subject::People(PeopleChange::ChangeQuorums(quorums(3, "board"))));
     let three = PolicyRule {
         scope: Scope { assets: [wallet.network.native_asset()].into(), ..Scope::default() },
         ..rule("three-agree", Approvals { require: quorum(3, "board") })

@@ -9,7 +9,9 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, PersonId, ProposalId,
     Spends, Stream, TransferId,
-    charter::{Governance, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature},
+    charter::{
+        GovernanceQuorums, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature,
+    },
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
@@ -25,7 +27,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
-    genesis::{governance, person, quorum, rule},
+    genesis::{person, quorum, quorums, rule},
     names::{MAKER, OLA, clock, key_of, label, public, sign},
 };
 use strongroom_signer_testkit::{
@@ -106,8 +108,8 @@ fn demand_observers(ledger: &mut TestLedger) {
         ..person(COMPLIANCE_OFFICER, &[Role::Compliance], &[])
     };
     agree(ledger, Subject::People(PeopleChange::Enrol(officer)));
-    let governance = Governance { compliance: quorum(2, "board"), ..governance(2, "board") };
-    agree(ledger, Subject::People(PeopleChange::ChangeGovernance(governance)));
+    let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
+    agree(ledger, Subject::People(PeopleChange::ChangeQuorums(quorums)));
     change_policy(ledger, |policy| {
         let networks = [Network::ETHEREUM_DEV, Network::TRON].into();
         let scope = Scope { networks, ..Scope::default() };

@@ -194,7 +194,7 @@ fn enrolment(number: u8) -> String {
 fn specification(allowed: &Address) -> String {
     let key = |name| hex::encode(approval_key(name).verifying_key().to_bytes());
     let mut text = "name = \"test-house\"\nsigners = [\"signer-0.json\", \"signer-1.json\"]\n\
-                    [governance]\npolicy_delay_s = 0\n"
+                    [quorums]\npolicy_delay_s = 0\n"
         .to_owned();
     for list in ["policy", "people", "keys", "release"] {
         let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"board\" }}]");

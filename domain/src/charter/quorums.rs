@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 /// list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Governance {
+pub struct GovernanceQuorums {
     /// For a new policy, for crediting a client with a difference that no transaction explains, and
     /// for proofs of reserves. Needs no fewer approvals than the policy's strictest rule.
     pub policy: Vec<Requirement>,
-    /// For changes of people, machines, signers, witnesses, rights and governance.
+    /// For changes of people, machines, signers, witnesses, rights and quorums.
     pub people: Vec<Requirement>,
     /// For key ceremonies, changes of key shares, wallet rotations, and other labels of wallets and signers.
     pub keys: Vec<Requirement>,
@@ -28,7 +28,7 @@ pub struct Governance {
 /// 30 days, in seconds.
 pub(super) const MAX_DELAY_S: u64 = 30 * 86_400;
 
-impl Governance {
+impl GovernanceQuorums {
     /// Every list that somebody must meet, and its name in refusals.
     pub(super) fn lists(&self) -> Vec<(&'static str, &Vec<Requirement>)> {
         let mut lists = vec![

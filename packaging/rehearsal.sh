@@ -172,7 +172,7 @@ switch_to() {
 
 propose_edition() { post proposals "{\"subject\":{\"people\":{\"change-edition\":{\"edition\":$next_edition}}}}"; }
 
-edition_in_force() { api charter | tail -n 1 | field edition; }
+edition_in_force() { api governance | tail -n 1 | field edition; }
 
 has_next_edition() { [ "$(edition_in_force)" = "$next_edition" ]; }
 
@@ -195,7 +195,7 @@ open_exchange() {
   prepare_institution >/dev/null
   boot_exchange >/dev/null
   make_cards
-  make_charter '--node ethereum-dev=http://10.0.0.5:8545'
+  make_genesis '--node ethereum-dev=http://10.0.0.5:8545'
   start_institution
   genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/found" | head -1)
   start_compliance
@@ -237,7 +237,7 @@ rehearse() {
 
   next_morning
   agree "$(propose_edition | field proposal)"
-  wait_until "the charter shows edition $next_edition" has_next_edition
+  wait_until "the governance configuration shows edition $next_edition" has_next_edition
   diary "edition $next_edition is approved. A long label gets this answer: $(give_long_label)"
   trade
   audit /packages/next >"$work/audit"

@@ -1,8 +1,8 @@
-//! The sender of a request. `sign_in` creates a caller for each request, with the roles that the charter gives now.
+//! The sender of a request. `sign_in` creates a caller for each request, with the roles that the governance configuration gives now.
 
 use std::collections::BTreeSet;
 
-use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
+use strongroom_domain::{ClientId, PersonId, Timestamp, governance::Role};
 
 use strongroom_credentials::ApiTokenId;
 
@@ -14,7 +14,7 @@ pub const STEP_UP_S: u64 = 5 * 60;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
     pub person: PersonId,
-    /// Roles that both the charter and the credential give.
+    /// Roles that both the governance configuration and the credential give.
     pub roles: BTreeSet<Role>,
     /// The only clients whose data the caller may use. `None`: all.
     pub clients: Option<BTreeSet<ClientId>>,

@@ -80,7 +80,7 @@ pub struct LogStore {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignerConfig {
-    /// The signer's id in the charter.
+    /// The signer's id in the governance configuration.
     pub id: SignerId,
     /// Host and port.
     pub address: String,
@@ -89,7 +89,7 @@ pub struct SignerConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WitnessConfig {
-    /// The witness's name in the charter.
+    /// The witness's name in the governance configuration.
     pub name: String,
     /// The witness's submission prefix (C2SP tlog-witness): https://…, or http:// on this machine.
     pub url: String,
@@ -139,7 +139,7 @@ pub struct SectionConfig {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReconciliationConfig {
-    /// The person in the charter who must explain differences. If they have left, an officer stands in.
+    /// The person in the governance configuration who must explain differences. If they have left, an officer stands in.
     pub owner: PersonId,
     /// The interval in seconds. Default: 3600. A difference is recorded when two comparisons in a row
     /// find it. A new shortfall is checked again after a minute.

@@ -2,8 +2,8 @@
 //! and GraphQL are derived from a report's columns.
 
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, CLEARANCES, CLIENTS, COUNTERPARTIES, Column,
-    DAILY_BALANCES, DEPOSITS, DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, HOLDINGS, HOLDS, KEYS,
+    ACCOUNTS, ADDRESSES, ATTEMPTS, CLEARANCES, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES,
+    DEPOSITS, DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS,
     LISTS, NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection,
     REFUSALS, RESERVE_REMARKS, RESERVES, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
@@ -136,5 +136,5 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read-name-requests"),
     Endpoint::list(&POLICIES, "/api/v1/policies", "read-policy"),
     Endpoint::newest(&POLICIES, "/api/v1/policy", "read-policy"),
-    Endpoint::newest(&CHARTER, "/api/v1/charter", "read-charter"),
+    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", "read-governance"),
 ];

@@ -171,7 +171,9 @@ impl Job for OutboxWriter {
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
             return Ok(idle);
         };
-        let log = self.bus.read(|state| state.charter.in_force().map(|charter| charter.log.0))?;
+        let log = self
+            .bus
+            .read(|state| state.governance.in_force().map(|governance| governance.log.0))?;
         let entries = page.iter().map(recorded).collect::<Result<Vec<_>, _>>();
         let entries = entries.map_err(|error| StepError::Corrupt(error.to_string()))?;
         let events = entries.iter().flat_map(RecordedEntry::each);

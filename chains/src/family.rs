@@ -241,7 +241,7 @@ impl<'a> WalletContext<'a> {
         let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.existing()?;
-        let tokens = &state.charter.in_force()?.policy.tokens;
+        let tokens = &state.governance.in_force()?.policy.tokens;
         Ok(Self { holding, key, tokens, from: AddressPath::OWN, transfer: None, intent: None })
     }
 

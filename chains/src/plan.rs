@@ -160,7 +160,7 @@ impl Payer {
             tier: holding.tier,
             total: takes.map(|asset| (asset, total(asset))).collect(),
             funds,
-            tokens: state.charter.in_force()?.policy.tokens.clone(),
+            tokens: state.governance.in_force()?.policy.tokens.clone(),
             spend_next: spend_next.into_iter().cloned().collect(),
         })
     }

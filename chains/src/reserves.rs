@@ -29,7 +29,7 @@ fn signature_request(
     wallet: WalletId,
 ) -> Result<(Sender<'_>, String), TransactionError> {
     let sender = WalletContext::from_state(state, wallet).map_err(bad)?.sender();
-    let log = state.charter.in_force().map_err(bad)?.log;
+    let log = state.governance.in_force().map_err(bad)?.log;
     let open = state.reserves.open();
     let text = open.and_then(|open| statement::reserve_proof(log, open, wallet));
     let text = text.ok_or_else(|| bad("no open epoch asks for a signature of the wallet's key"))?;

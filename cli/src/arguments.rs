@@ -6,8 +6,8 @@ use strongroom_secrets::LogOutput;
 
 use crate::{
     Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
-    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, charter::CharterCommand,
-    demo, explain_refusal, follow, identity::IdentityCommand, invite::Invite,
+    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, demo, explain_refusal,
+    follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, resumption::LedgerCommand, wait_for,
 };
 
@@ -35,7 +35,7 @@ enum Command {
     #[command(subcommand)]
     Approver(card::ApproverCommand),
     /// Create an invitation with which a person signs in for the first time. Prints its hash, which the
-    /// charter or a proposal must contain.
+    /// governance configuration or a proposal must contain.
     Invite(Invite),
     /// Approval keys of people, and changes of the signers that hold a custody key.
     Key(WithUserConfig<KeyCommand>),
@@ -52,9 +52,9 @@ enum Command {
     /// Prove that wallets hold what clients are owed.
     #[command(subcommand)]
     Reserves(ReservesRequest),
-    /// Review and sign the charter, with which a log begins.
+    /// Review and sign the log's genesis entry.
     #[command(subcommand)]
-    Charter(CharterCommand),
+    Genesis(GenesisCommand),
     /// Review and sign a rollback of the log.
     #[command(subcommand)]
     Ledger(LedgerCommand),
@@ -90,7 +90,7 @@ impl Command {
             Self::Demo(demo) => demo.run(),
             Self::Policy(policy) => policy.run(say),
             Self::Reserves(reserves) => reserves.run(say),
-            Self::Charter(charter) => charter.run(say),
+            Self::Genesis(genesis) => genesis.run(say),
             Self::Ledger(LedgerCommand::Resumption(resumption)) => resumption.run(say),
             Self::Identity(identity) => identity.run(say),
         }

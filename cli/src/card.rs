@@ -1,4 +1,4 @@
-//! Cards: the public keys that signers and approvers give to whoever writes the charter. `strongroom approver new`
+//! Cards: the public keys that signers and approvers give to whoever writes the governance configuration. `strongroom approver new`
 //! creates an approver's card, and all that they need on their own computer.
 
 use std::{
@@ -14,7 +14,7 @@ use strongroom_credentials::{
     Invitation, SecretId, ServiceKind, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
-use strongroom_domain::{Digest, PersonId, charter::card_digits, policy::Label};
+use strongroom_domain::{Digest, PersonId, governance::card_digits, policy::Label};
 use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase, write_durably};
 
 use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
@@ -42,7 +42,7 @@ pub(crate) fn approver_digits(id: PersonId, keys: &[&[u8]], invitation: Option<D
 
 #[derive(Subcommand)]
 pub(crate) enum ApproverCommand {
-    /// Create your approval key, API token, invitation and configuration, and write NAME.card for the charter.
+    /// Create your approval key, API token, invitation and configuration, and write NAME.card for the governance configuration.
     New(ApproverNew),
 }
 
@@ -71,9 +71,12 @@ impl ApproverNew {
         let config = path::absolute(self.config.path()?)?;
         let folder = config.with_file_name(format!("strongroom-{name}"));
         let card_file = PathBuf::from(format!("{name}.card"));
-        // A charter may have the key already, so nothing is replaced.
+        // A governance configuration may have the key already, so nothing is replaced.
         if let Some(path) = [&config, &folder, &card_file].into_iter().find(|path| path.exists()) {
-            bail!("{} exists: move it away if no charter has its key", path.display());
+            bail!(
+                "{} exists: move it away if no governance configuration has its key",
+                path.display()
+            );
         }
         let card = self.create(&config, &folder, &card_file).inspect_err(|_| {
             // Nobody knows the key yet. The first error is the one to report.
@@ -112,7 +115,7 @@ impl ApproverNew {
             path::absolute(self.passphrase_file.as_ref().unwrap_or(&own_passphrase))?;
         let key_file = folder.join("key");
         let key = ApprovalKey::create(&key_file, &read_new_passphrase(&passphrase_file)?)?;
-        // The token never leaves this computer except in requests. `charter sign` passes its hash on.
+        // The token never leaves this computer except in requests. `genesis sign` passes its hash on.
         let token_file = folder.join("token");
         let (token, _) = TokenText::generate();
         write_durably(&token_file, token.expose().as_bytes(), IfExists::Keep)?;

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_domain::{Bytes, charter::PeopleChange, proposal::Subject};
+use strongroom_domain::{Bytes, governance::PeopleChange, proposal::Subject};
 
 use crate::{CliOutput, UserConfigFile, read_json};
 

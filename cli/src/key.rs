@@ -23,7 +23,7 @@ pub enum KeyCommand {
         #[arg(long)]
         passphrase_file: PathBuf,
     },
-    /// Print the public key of the approval key in your PKCS#11 token, as the charter contains it.
+    /// Print the public key of the approval key in your PKCS#11 token, as the governance configuration contains it.
     Token,
     /// Print the public key of an approval key in a file. This needs no passphrase.
     Show {
@@ -95,7 +95,7 @@ pub enum OpenApprovalKey {
 }
 
 impl OpenApprovalKey {
-    /// As the charter contains it.
+    /// As the governance configuration contains it.
     pub fn public(&self) -> EnrolledKey {
         match self {
             Self::File(key) => EnrolledKey::Ed25519 { key: key.public_key() },

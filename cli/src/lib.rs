@@ -30,11 +30,11 @@
 mod approve;
 mod arguments;
 pub mod card;
-pub mod charter;
 mod connection;
 mod cosigners;
 mod demo;
 mod follow;
+pub mod genesis;
 mod identity;
 mod invite;
 mod key;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_domain::{
-    charter::{Resumption, ResumptionSignature},
+    governance::{Resumption, ResumptionSignature},
     statement,
 };
 use strongroom_secrets::{IfExists, write_durably};

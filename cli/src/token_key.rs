@@ -89,7 +89,7 @@ impl HsmApprovalKey {
         Ok(Self { session, private, public, _module: module })
     }
 
-    /// As the charter contains it.
+    /// As the governance configuration contains it.
     pub const fn public(&self) -> &EnrolledKey {
         &self.public
     }

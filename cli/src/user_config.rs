@@ -49,7 +49,7 @@ pub struct UserConfig {
     pub server: String,
     /// The file with the API token. Its mode must be 0600.
     pub token_file: Option<PathBuf>,
-    /// The person's id in the charter.
+    /// The person's id in the governance configuration.
     pub person: Option<PersonId>,
     /// The approval key, as `strongroom key new` created it.
     pub key_file: Option<PathBuf>,
@@ -141,7 +141,8 @@ impl UserConfig {
     }
 
     pub fn person_id(&self) -> Result<PersonId> {
-        self.person.context("your configuration lacks `person`, your id in the charter")
+        self.person
+            .context("your configuration lacks `person`, your id in the governance configuration")
     }
 
     /// Slow if the key has a passphrase, so that nobody can guess the passphrase.

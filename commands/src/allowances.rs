@@ -12,7 +12,7 @@ use strongroom_domain::{
     Amount, Command, ErrorCode, MoveLimits, Network, Refusal, State, Stream, Timestamp, TransferId,
     account::ActiveAccount,
     allowance_move,
-    charter::Role,
+    governance::Role,
     transfer::{MoveRequested, Transfer, TransferRequest},
 };
 
@@ -47,7 +47,7 @@ impl Job for Allowances {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<TransferId> {
-        if let Wakeup::Entry(Stream::Freezes | Stream::Charter) = wakeup {
+        if let Wakeup::Entry(Stream::Freezes | Stream::Governance) = wakeup {
             return self.items();
         }
         let Wakeup::Entry(Stream::Transfer(id)) = wakeup else { return Vec::new() };

@@ -10,11 +10,11 @@ use crate::{
 use std::{fmt, time::Duration};
 use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
-    charter::Role,
     check_deposit_observed,
     clearance::{Clearance, Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     deposit::Deposit,
+    governance::Role,
     objection,
     observation::ChainFact,
     policy::ListRules,
@@ -87,7 +87,7 @@ impl Job for Clearances {
                 state.reconciliation.observations.facts().filter_map(deposit).collect()
             }),
             // Another policy can demand other checks, and a list can name another destination.
-            Wakeup::Entry(Stream::Charter | Stream::Lists) => self.items(),
+            Wakeup::Entry(Stream::Governance | Stream::Lists) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
         }
     }
@@ -173,7 +173,7 @@ impl Clearances {
     fn lists(&self) -> Next {
         let now = self.0.now();
         let half_age_s = self.0.read(|state| {
-            let rules = state.charter.in_force().ok()?.policy.compliance.as_ref()?;
+            let rules = state.governance.in_force().ok()?.policy.compliance.as_ref()?;
             let half = ListRules { max_age_s: rules.lists.max_age_s / 2, ..rules.lists.clone() };
             (!state.lists.are_current(&half, now)).then_some(half.max_age_s)
         });
@@ -187,7 +187,7 @@ impl Clearances {
     fn reviews(&self) -> Next {
         let soon = self.0.now().plus_seconds(REMINDER_S);
         let due = self.0.read(|state| {
-            let rules = state.charter.in_force().ok()?.policy.compliance.as_ref()?;
+            let rules = state.governance.in_force().ok()?.policy.compliance.as_ref()?;
             rules.clients.as_ref().map(|_| state.clients.reviews_by(soon))
         });
         let Some(due @ 1..) = due else { return Next::Done };

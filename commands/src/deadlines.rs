@@ -95,7 +95,7 @@ impl Job for Deadlines {
         match wakeup {
             Wakeup::Entry(Stream::Proposal(id)) => vec![id],
             // A change of people, keys or the policy can leave too few approvers for any proposal.
-            Wakeup::Entry(Stream::Charter) => self.items(),
+            Wakeup::Entry(Stream::Governance) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => vec![],
         }
     }

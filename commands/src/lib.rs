@@ -13,13 +13,13 @@
 //! let clock = || Timestamp::from_micros(1_795_000_000_000_000);
 //! let bus = Bus::open(Arc::new(MemoryLog::default()), clock).await?;
 //!
-//! // The first command is always the charter, which all approvers have signed.
-//! let charter = std::fs::read_to_string("../domain/tests/golden/found.json")?;
-//! let founding: Command = serde_json::from_str(&charter)?;
+//! // The first command is always the governance configuration, which all approvers have signed.
+//! let governance = std::fs::read_to_string("../domain/tests/golden/found.json")?;
+//! let founding: Command = serde_json::from_str(&governance)?;
 //! let outcome = bus.execute(Request::new(founding.clone(), Actor::Founders)).await?;
-//! assert!(outcome.has("charter.founded"));
+//! assert!(outcome.has("governance.founded"));
 //!
-//! // A log has only one charter.
+//! // A log has only one genesis entry.
 //! let second = bus.execute(Request::new(founding, Actor::Founders)).await;
 //! assert!(matches!(second, Err(CommandError::Refused(_))));
 //! # Ok(())

@@ -32,5 +32,5 @@ pub fn trusted_holders(state: &State, key: &ActiveKey) -> Vec<SignerId> {
 
 /// The confirmations that the policy demands. Without a number there, nothing is ever final on the network.
 pub(crate) fn confirmations(state: &State, network: Network) -> Option<u32> {
-    state.charter.in_force().ok()?.policy.confirmations.get(&network).copied()
+    state.governance.in_force().ok()?.policy.confirmations.get(&network).copied()
 }

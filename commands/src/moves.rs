@@ -20,7 +20,7 @@ use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent, MoveLimits,
     Network, Refusal, State, Stream, Timestamp, Tokens, TransferId, WalletId,
-    charter::Role,
+    governance::Role,
     key::ActiveKey,
     transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
     wallet::{ActiveWallet, AddressDerived, Funds, Wallet},

@@ -6,7 +6,7 @@ use crate::{
     worker::{Job, Next, StepError, Wait},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
-use strongroom_domain::{Asset, Command, Timestamp, charter::Role, price::Quoted};
+use strongroom_domain::{Asset, Command, Timestamp, governance::Role, price::Quoted};
 use strongroom_store::BoxFuture;
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use std::{
 use strongroom_chains::Sender;
 use strongroom_domain::{
     AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
-    charter::Role,
+    governance::Role,
     missing_observers,
     observation::ChainFact,
     protocol::SessionPurpose,
@@ -92,8 +92,8 @@ enum Stage {
 impl Stage {
     fn from_state(state: &State) -> Self {
         let Some(open) = state.reserves.open() else {
-            let charter = state.charter.in_force().ok();
-            let every_s = charter.and_then(|charter| charter.policy.reserves_every_s);
+            let governance = state.governance.in_force().ok();
+            let every_s = governance.and_then(|governance| governance.policy.reserves_every_s);
             return Self::Closed(every_s.and_then(|every_s| state.reserves.due_at(every_s)));
         };
         let epoch = open.number;
@@ -129,7 +129,7 @@ impl Job for Epochs {
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<&'static str> {
         match wakeup {
-            Wakeup::Entry(Stream::Reserves | Stream::Charter) | Wakeup::Signers => vec![ITEM],
+            Wakeup::Entry(Stream::Reserves | Stream::Governance) | Wakeup::Signers => vec![ITEM],
             Wakeup::Entry(_) | Wakeup::Block(_) => vec![],
         }
     }
@@ -305,7 +305,7 @@ impl Epochs {
         let loaded = self.proofs.bus.read(|state| {
             let open = state.reserves.current(epoch).ok()?;
             let holding = state.wallets.get(&wallet)?.active().ok()?;
-            let log = state.charter.in_force().ok()?.log;
+            let log = state.governance.in_force().ok()?.log;
             let text = statement::reserve_proof(log, open, wallet)?;
             Some((holding.network, state.keys.get(&holding.key)?.active().cloned(), text))
         });

@@ -5,7 +5,7 @@ use crate::{
     Bus,
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
-use strongroom_domain::{AccountId, Stream, charter::Role};
+use strongroom_domain::{AccountId, Stream, governance::Role};
 
 /// The job. Its items are the accounts that owe us something.
 pub struct Shortfalls(pub Bus);

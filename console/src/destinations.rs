@@ -6,7 +6,7 @@ use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Address, Amount, Asset, Network,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     policy::{Destination, Policy, RuleEffect, Scope},
 };
 use strongroom_projections::{DESTINATIONS, Row};
@@ -19,7 +19,7 @@ use crate::{
     },
     frame::{Page, PageContext},
     list::{ListFilter, Listing},
-    policy::{charter, is_based_on, undecided_changes},
+    policy::{governance, is_based_on, undecided_changes},
     policy_change::destination_form,
     policy_text::name_of,
 };
@@ -57,15 +57,15 @@ struct DestinationLine<'a> {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&DESTINATIONS, FILTERS).await?;
-    let charter = context.may("read-policy").then(|| charter(&context)).transpose()?;
-    let policy = charter.as_ref().map(|charter| &charter.policy);
+    let governance = context.may("read-policy").then(|| governance(&context)).transpose()?;
+    let policy = governance.as_ref().map(|governance| &governance.policy);
     let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy
         .into_iter()
         .flat_map(|policy| &policy.destinations)
         .partition(|destination| destination.address.is_any());
     let open_networks: Vec<_> = open.iter().map(|any| network_name(any.network)).collect();
     let changes = undecided_changes(&context).await?;
-    let lines = listing.rows.iter().map(|row| line(&context, charter.as_ref(), row));
+    let lines = listing.rows.iter().map(|row| line(&context, governance.as_ref(), row));
     let page = DestinationsPage {
         context: &context,
         listing: &listing,
@@ -83,7 +83,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn line<'a>(
     context: &PageContext,
-    charter: Option<&CharterInForce>,
+    governance: Option<&ActiveGovernance>,
     row: &'a Row,
 ) -> Result<DestinationLine<'a>, Failure> {
     let paid: BTreeMap<Asset, Amount> = row.read("paid")?;
@@ -99,18 +99,18 @@ fn line<'a>(
     };
     if row.get("listed") == true {
         line.state = plain("Listed");
-        if let Some(charter) = charter {
-            add_rules(context, charter, &mut line);
+        if let Some(governance) = governance {
+            add_rules(context, governance, &mut line);
         }
     }
     Ok(line)
 }
 
 /// Adds what the policy's rules say about a listed destination.
-fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut DestinationLine<'_>) {
-    let policy = &charter.policy;
+fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut DestinationLine<'_>) {
+    let policy = &governance.policy;
     let Some(destination) = policy.listed(line.network, &line.address) else { return };
-    let dates = charter.destinations_since.get(&line.network);
+    let dates = governance.destinations_since.get(&line.network);
     let Some(since) = dates.and_then(|dates| dates.get(&destination.address)) else { return };
     let usable_at = since.plus_seconds(policy.cooling_off_s());
     let permitted = scopes(policy, &RuleEffect::Permit, destination);

@@ -19,7 +19,7 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{
-    PersonId, State, Timestamp, Tokens, charter::Role, labels::LabelTarget, policy::Policy,
+    PersonId, State, Timestamp, Tokens, governance::Role, labels::LabelTarget, policy::Policy,
 };
 use strongroom_projections::{CLIENTS, Row, WALLETS};
 use strongroom_service::clock;
@@ -139,7 +139,7 @@ impl PageContext {
 
     /// Reads from the policy in force.
     pub(super) fn policy<T>(&self, read: impl FnOnce(&Policy) -> Option<T>) -> Option<T> {
-        self.state(|state| read(&state.charter.in_force().ok()?.policy))
+        self.state(|state| read(&state.governance.in_force().ok()?.policy))
     }
 
     pub(super) fn label(&self, labelled: LabelTarget) -> Option<String> {

@@ -122,8 +122,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 /// Lists what a new institution must do before clients can use it. Empty if all of it is done.
 fn first_steps(context: &PageContext) -> Vec<FirstStep> {
     let are_done = context.state(|state| {
-        let charter = state.charter.in_force();
-        let has_destination = charter.is_ok_and(|charter| !charter.policy.destinations.is_empty());
+        let governance = state.governance.in_force();
+        let has_destination =
+            governance.is_ok_and(|governance| !governance.policy.destinations.is_empty());
         [!state.wallets.is_empty(), !state.account_holders.is_empty(), has_destination]
     });
     let Some(next) = are_done.iter().position(|is_done| !is_done) else { return Vec::new() };

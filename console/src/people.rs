@@ -16,7 +16,7 @@ use strongroom_api::{
 use strongroom_domain::{
     PersonId, State,
     approval_key::ApprovalKey,
-    charter::{PeopleChange, Role},
+    governance::{PeopleChange, Role},
     proposal::{Proposal, Subject},
 };
 
@@ -153,7 +153,7 @@ pub(super) async fn person(context: PageContext, Id(id): Id<PersonId>) -> Result
     } else {
         EditableContact::Nothing
     };
-    // A key that the charter has already isn't offered again.
+    // A key that the governance configuration has already isn't offered again.
     let keys = approval_keys(&person);
     let offered_key = offered_key(&context)?.filter(|key| !keys.contains(key));
     let removable = |key: &ApprovalKey| {
@@ -270,16 +270,16 @@ fn rights_fields(context: &PageContext, person: Option<&PersonView>) -> Markup {
 
 /// The groups that have a member, or that the policy names.
 fn group_names(state: &State) -> BTreeSet<String> {
-    let Ok(charter) = state.charter.in_force() else { return BTreeSet::new() };
-    let with_members = charter.people.values().flat_map(|person| &person.groups);
-    with_members.chain(charter.policy.groups()).map(ToString::to_string).collect()
+    let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
+    let with_members = governance.people.values().flat_map(|person| &person.groups);
+    with_members.chain(governance.policy.groups()).map(ToString::to_string).collect()
 }
 
 /// Says who must approve a change of people, such as `2 of treasury and 1 of board`.
 fn quorum(context: &PageContext) -> String {
     context.state(|state| {
-        let Ok(charter) = state.charter.in_force() else { return String::new() };
-        let requirements = charter.quorums.people.iter().map(|requirement| {
+        let Ok(governance) = state.governance.in_force() else { return String::new() };
+        let requirements = governance.quorums.people.iter().map(|requirement| {
             format!("{} of the group “{}”", requirement.approvals, requirement.group)
         });
         requirements.collect::<Vec<_>>().join(" and ")

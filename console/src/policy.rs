@@ -4,7 +4,8 @@ use askama::Template;
 use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    Timestamp, charter::CharterInForce, policy::Policy, proposal::Subject, statement::policy_facts,
+    Timestamp, governance::ActiveGovernance, policy::Policy, proposal::Subject,
+    statement::policy_facts,
 };
 use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 
@@ -69,7 +70,7 @@ struct ProposedPolicy<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let policy = charter(&context)?.policy;
+    let policy = governance(&context)?.policy;
     let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
     let row_in_force = recent.iter().find(|row| *row.get("version") == policy.version);
     let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
@@ -98,8 +99,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Policy", &page)
 }
 
-pub(super) fn charter(context: &PageContext) -> Result<CharterInForce, Failure> {
-    Ok(context.state(|state| state.charter.in_force().cloned())?)
+pub(super) fn governance(context: &PageContext) -> Result<ActiveGovernance, Failure> {
+    Ok(context.state(|state| state.governance.in_force().cloned())?)
 }
 
 /// The rules under their titles, and the policy's other facts.
@@ -199,7 +200,7 @@ pub(crate) async fn proposal_differences(
     let Subject::PolicyChange(proposed) = proposal.read::<Subject>("subject")? else {
         return Ok(plain(""));
     };
-    let in_force = charter(context)?.policy;
+    let in_force = governance(context)?.policy;
     if is_based_on(proposal, &in_force) {
         return Ok(differences(context, &in_force, &proposed));
     }

@@ -9,7 +9,7 @@ use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_chains::canonicalise;
 use strongroom_domain::{
     Address, Network,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     policy::{Destination, Label, Policy, PolicyRule, RuleText, Scope},
 };
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use crate::{
     escape::{Markup, markup},
     format::{self, duration},
     frame::{Page, PageContext},
-    policy::{charter, is_based_on, undecided_changes},
+    policy::{governance, is_based_on, undecided_changes},
     policy_text::differences,
 };
 
@@ -74,15 +74,15 @@ struct PolicyChangePage {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let charter = charter(&context)?;
-    let in_force = &charter.policy;
+    let governance = governance(&context)?;
+    let in_force = &governance.policy;
     let mut policy = Policy { version: in_force.version.saturating_add(1), ..in_force.clone() };
     let mut applied = Vec::new();
     let mut errors = Vec::new();
     let mut refused = None;
     // An edit that fails leaves the others as they are, and returns to its form.
     for edit in requested_edits(&context)? {
-        match edited(&charter, &policy, &edit) {
+        match edited(&governance, &policy, &edit) {
             Ok(next) => {
                 policy = next;
                 applied.push(edit);
@@ -95,7 +95,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     let differs = policy.rules != in_force.rules || policy.destinations != in_force.destinations;
     let adds = applied.iter().any(|edit| matches!(edit, PolicyEdit::AddDestination { .. }));
-    let quorum: Vec<_> = charter.quorums.policy.iter().map(ToString::to_string).collect();
+    let quorum: Vec<_> = governance.quorums.policy.iter().map(ToString::to_string).collect();
     let wait = |seconds: u64| (seconds > 0).then(|| duration(seconds));
     let rivals = undecided_changes(&context).await?;
     let earlier = json!(applied).to_string();
@@ -107,7 +107,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_still_payable: applied.iter().any(|edit| removes_in_vain(&policy, edit)),
         has_rival: rivals.iter().any(|row| is_based_on(row, in_force)),
         quorum: quorum.join(" and "),
-        delay: wait(charter.quorums.policy_delay_s),
+        delay: wait(governance.quorums.policy_delay_s),
         cooling_off: wait(policy.cooling_off_s()).filter(|_| adds),
         may_propose: context.may("propose-policy-change"),
         value_form: value_form(&policy, &earlier, refused.as_ref()),
@@ -135,7 +135,11 @@ fn malformed(reason: impl Into<String>) -> Failure {
 }
 
 /// Returns the policy after the edit, checked as the API checks it when it is proposed.
-fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Result<Policy, Failure> {
+fn edited(
+    governance: &ActiveGovernance,
+    policy: &Policy,
+    edit: &PolicyEdit,
+) -> Result<Policy, Failure> {
     let mut next = policy.clone();
     match edit {
         PolicyEdit::SetValue { setting, value } => {
@@ -172,7 +176,7 @@ fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Resul
     if next == *policy {
         return Err(malformed("the policy says that already, so nothing would change"));
     }
-    charter.check_next_policy(&next)?;
+    governance.check_next_policy(&next)?;
     Ok(next)
 }
 

@@ -6,7 +6,7 @@ use strongroom_api::{
     failure::Failure,
     rest::Problem,
 };
-use strongroom_domain::{Timestamp, charter::Role, policy::Requirement};
+use strongroom_domain::{Timestamp, governance::Role, policy::Requirement};
 use strongroom_projections::{Filter, POLICIES, RESERVES, evidence::EvidenceReport};
 
 use crate::{

@@ -7,7 +7,7 @@ use strongroom_api::{
     rest::{Problem, Shared},
     sign_in::CurrentSession,
 };
-use strongroom_domain::{approval_key::ApprovalKey, charter::Role};
+use strongroom_domain::{approval_key::ApprovalKey, governance::Role};
 
 use crate::{
     address,
@@ -54,7 +54,7 @@ struct OwnKeys<'a> {
     keys: Vec<ApprovalKey>,
     /// The person's passkeys as JSON, so that a device doesn't create a second one.
     passkeys: String,
-    /// Whether the charter can have an approval key of this person.
+    /// Whether the governance configuration can have an approval key of this person.
     can_sign: bool,
 }
 

@@ -4,7 +4,7 @@
 use askama::Template;
 use strongroom_api::rest::Problem;
 use strongroom_commands::{transfer::Transfers, worker::Job as _};
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use strongroom_projections::{Row, VISITS};
 
 use crate::{

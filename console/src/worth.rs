@@ -11,7 +11,7 @@ impl PageContext {
     /// The value in hundredths of the currency. `None` without a current price.
     pub(super) fn valuation(&self, amount: Amount, asset: Asset) -> Option<Amount> {
         self.state(|state| {
-            let policy = &state.charter.in_force().ok()?.policy;
+            let policy = &state.governance.in_force().ok()?.policy;
             Some(policy.worth(asset, amount, &state.prices, self.now)?.value)
         })
     }

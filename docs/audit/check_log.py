@@ -63,11 +63,11 @@ for part in files:
             ):
                 ok or sys.exit(f"entry {k}: {what}")
             for _, kind, fields in json.loads(payload)[1:]:  # after the command
-                if kind == "charter.founded":
-                    origin = f"strongroom/{fields['charter']['log']}"
-                elif kind == "charter.log-resumed":
+                if kind == "governance.founded":
+                    origin = f"strongroom/{fields['governance']['log']}"
+                elif kind == "governance.log-resumed":
                     number = fields["resumption"]["number"]
-                elif kind == "charter.people-changed" and "change-log-keys" in fields["change"]:
+                elif kind == "governance.people-changed" and "change-log-keys" in fields["change"]:
                     number = keys_since = number + 1
                 if number:
                     origin = "/".join(origin.split("/")[:2] + [str(number)])
@@ -82,7 +82,7 @@ for part in files:
                 sys.exit(f"the checkpoint is of {seen[0]}, whose keys were replaced in an entry that it covers")
     if part["sha256"] not in (None, whole.hexdigest()):
         sys.exit(f"{part['file']} is not the file that the manifest names")
-k or sys.exit("the file is empty: a log has at least its charter")
+k or sys.exit("the file is empty: a log has at least its genesis entry")
 if seen and k < int(seen[1]) and seen[0] != origin:
     sys.exit(f"the log ends at {k} as {origin}, the checkpoint is {seen[1]} entries of {seen[0]}")
 if seen and k < int(seen[1]):

@@ -2,8 +2,8 @@
 //! compliance server.
 
 use crate::{
-    Aggregate, ClientId, Corrupt, Digest, PersonId, ProposalId, Refusal, Timestamp,
-    charter::ServiceAccountSignature, event::events, policy::Label,
+    Aggregate, ClientId, Corrupt, Digest, PersonId, ProposalId, Refusal, Timestamp, event::events,
+    governance::ServiceAccountSignature, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

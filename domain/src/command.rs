@@ -6,10 +6,10 @@ use crate::{
     ProposalId, SignerId, Timestamp, TransferId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
-    charter::{Founded, LogResumed},
     clearance, clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
+    governance::{Founded, LogResumed},
     key::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
     // The log.
-    /// Starts the log with its charter.
+    /// Starts the log with its governance configuration.
     Found(Founded),
     /// Continues the log after its last entry, although signers have read later entries, which are
     /// lost. A quorum has signed that.

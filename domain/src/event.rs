@@ -2,7 +2,7 @@
 //! aggregate declares its own with the macro `events!`, and [`Event`] is one of any aggregate.
 
 use crate::{
-    account, charter, clearance, clients, counterparties, deposit, freeze, key, labels, lists,
+    account, clearance, clients, counterparties, deposit, freeze, governance, key, labels, lists,
     price, proposal, reconciliation, reserves, signer, subjects, transfer, wallet,
 };
 
@@ -93,7 +93,7 @@ macro_rules! all_events {
 }
 
 all_events! {
-    Charter(charter::CharterEvent),
+    Governance(governance::GovernanceEvent),
     Proposal(proposal::ProposalEvent),
     Account(account::AccountEvent),
     Wallet(wallet::WalletEvent),

@@ -43,7 +43,7 @@ macro_rules! ids {
 
 ids! {
     LogId,
-    /// A person or machine that the charter enrols. Random, so that it says nothing about the
+    /// A person or machine that the governance configuration enrols. Random, so that it says nothing about the
     /// person.
     PersonId,
     ClientId,

@@ -14,19 +14,19 @@
 //! use strongroom_domain::{Command, Rule, State, Timestamp, decide};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // The first command is always the charter, which all approvers except programs have signed.
-//! let charter = std::fs::read_to_string("tests/golden/found.json")?;
-//! let founding: Command = serde_json::from_str(&charter)?;
+//! // The first command is always the governance configuration, which all approvers except programs have signed.
+//! let governance = std::fs::read_to_string("tests/golden/found.json")?;
+//! let founding: Command = serde_json::from_str(&governance)?;
 //! let now: Timestamp = "2026-11-22T12:00:00.000000Z".parse()?;
 //!
 //! let mut state = State::default();
 //! for (stream, event) in decide(&state, founding.clone(), now)? {
 //!     state.apply(stream, &event, now)?;
 //! }
-//! assert_eq!(state.charter.in_force()?.policy.version, 1);
+//! assert_eq!(state.governance.in_force()?.policy.version, 1);
 //!
 //! let refusal = decide(&state, founding, now).unwrap_err();
-//! assert_eq!(refusal.rule, Rule::CharterState, "a log has only one charter");
+//! assert_eq!(refusal.rule, Rule::GovernanceState, "a log has only one genesis entry");
 //! # Ok(())
 //! # }
 //! ```
@@ -58,7 +58,6 @@ mod bytes;
 pub mod call;
 mod cancellation;
 mod chain_ids;
-pub mod charter;
 pub mod clearance;
 pub mod clients;
 mod closed;
@@ -68,6 +67,7 @@ mod decision;
 pub mod deposit;
 mod event;
 pub mod freeze;
+pub mod governance;
 mod id;
 mod intent;
 mod item;

@@ -6,8 +6,8 @@
 
 use crate::{
     Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp,
-    charter::ServiceAccountSignature,
     event::events,
+    governance::ServiceAccountSignature,
     policy::{Label, ListRules},
 };
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 pub use crate::reconciliation::Observed;
 use crate::{
     DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId,
-    charter::ServiceAccountSignature, transfer::Transfer,
+    governance::ServiceAccountSignature, transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -136,7 +136,7 @@ impl Observations {
         self.reorganised_wallets.clear();
     }
 
-    /// Forgets all agreements, because the charter has changed. So neither a removed observer nor a stolen key counts,
+    /// Forgets all agreements, because the governance configuration has changed. So neither a removed observer nor a stolen key counts,
     /// and no agreement under an older policy. Observers sign again by themselves.
     pub(crate) fn forget_all(&mut self) {
         self.agreed.clear();

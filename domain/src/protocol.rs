@@ -6,7 +6,7 @@
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed},
     statement,
 };
@@ -130,10 +130,11 @@ pub struct SignedHead {
 }
 
 impl SignedHead {
-    /// Whether the charter's log key signed this under the log's present name or a later one. An earlier name doesn't
+    /// Whether the governance configuration's log key signed this under the log's present name or a later one. An earlier name doesn't
     /// count, because its entries may have been given up, or its key stolen.
-    pub fn counts_for(&self, charter: &CharterInForce) -> bool {
-        self.name_number >= charter.resumptions && self.is_signed_by(charter.log, &charter.log_key)
+    pub fn counts_for(&self, governance: &ActiveGovernance) -> bool {
+        self.name_number >= governance.resumptions
+            && self.is_signed_by(governance.log, &governance.log_key)
     }
 
     pub fn is_signed_by(&self, log: LogId, log_key: &Bytes) -> bool {

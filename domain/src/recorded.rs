@@ -2,7 +2,7 @@
 
 use crate::{
     Command, DecodeError, Event, Stream,
-    charter::{UnknownEdition, check_edition_is_known},
+    governance::{UnknownEdition, check_edition_is_known},
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 

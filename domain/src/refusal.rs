@@ -38,12 +38,12 @@ macro_rules! rules {
 }
 
 rules! {
-    /// The charter contradicts itself, or contains something invalid.
-    CharterInvalid = "charter-invalid",
-    /// The log already has a charter, or has none yet.
-    CharterState = "charter-state",
+    /// The governance configuration contradicts itself, or contains something invalid.
+    GovernanceInvalid = "governance-invalid",
+    /// The log already has a governance configuration, or has none yet.
+    GovernanceState = "governance-state",
     /// A founding approver's signature is missing or wrong.
-    CharterSignature = "charter-signature",
+    GovernanceSignature = "governance-signature",
     /// The resumption certificate doesn't let the log continue from here.
     LogResumption = "log-resumption",
     /// The command would record more than fits into an entry.

@@ -11,13 +11,13 @@ use crate::{
     Timestamp, Tokens, TransferId, WalletId,
     account::{Account, AccountEvent, AccountTotals, ActiveAccount},
     call::Allowance,
-    charter::Charter,
     clearance::{Clearance, ScreeningSubject},
     clients::Clients,
     closed::{ClosedItem, ClosedItems, FORGOTTEN_AT_ONCE},
     counterparties::Counterparties,
     deposit::{Deposit, DepositEvent, DepositSeen},
     freeze::Freezes,
+    governance::Governance,
     key::Key,
     labels::Labels,
     lists::SanctionsLists,
@@ -56,7 +56,7 @@ pub struct State {
     pub head: Head,
     /// The date of the last event that was applied.
     pub time: Timestamp,
-    pub charter: Charter,
+    pub governance: Governance,
     /// Also contains closed proposals, for a week.
     #[serde(deserialize_with = "packed")]
     pub proposals: BTreeMap<ProposalId, Proposal>,
@@ -255,9 +255,9 @@ impl State {
     /// Applies an event of an entry with this date.
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
         match (stream, event) {
-            (Stream::Charter, Event::Charter(event)) => {
+            (Stream::Governance, Event::Governance(event)) => {
                 self.reconciliation.observations.forget_all();
-                self.charter.evolve(event, time)
+                self.governance.evolve(event, time)
             }
             (Stream::Proposal(id), Event::Proposal(event)) => self.apply_proposal(id, event, time),
             (Stream::Account(id), Event::Account(event)) => self.apply_account(id, event, time),
@@ -304,9 +304,9 @@ impl State {
         }
     }
 
-    /// Returns the policy in force. Refuses if the log has no charter yet.
+    /// Returns the policy in force. Refuses if the log has no governance configuration yet.
     pub(crate) fn policy(&self) -> Result<&Policy, Refusal> {
-        Ok(&self.charter.in_force()?.policy)
+        Ok(&self.governance.in_force()?.policy)
     }
 
     /// Refuses if there is no such account.
@@ -524,20 +524,20 @@ impl State {
         if has_outputs && !seen.asset.is_native() {
             return;
         }
-        let Ok(charter) = self.charter.in_force() else { return };
+        let Ok(governance) = self.governance.in_force() else { return };
         let height = seen.block.height;
         let unsettled = self.unsettled.entry(network).or_default();
         let same_height = unsettled.entry(height).or_default();
         same_height.push(id);
         if has_outputs {
-            let tokens = charter.policy.tokens.on(network);
+            let tokens = governance.policy.tokens.on(network);
             let token_deposits = tokens.map(|(token, _)| {
                 let place = DepositSeen::place_in(&seen.place, token);
                 DepositId::derive(network, &place)
             });
             same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
         }
-        let depth = charter.policy.settled_after(network);
+        let depth = governance.policy.settled_after(network);
         let next_block = height.saturating_add(confirmations.into());
         let Some(last_settled) = next_block.checked_sub(depth.into()) else { return };
         let still_unsettled = unsettled.split_off(&last_settled.saturating_add(1));
@@ -717,9 +717,9 @@ impl State {
         }
         let payment = request.filter(|request| request.internal.is_none() && !request.is_batch());
         if let Some(payment) = payment.filter(|_| transfer.is_confirmed())
-            && let Ok(charter) = self.charter.in_force()
+            && let Ok(governance) = self.governance.in_force()
         {
-            self.paid.note(&payment.intent, &charter.policy);
+            self.paid.note(&payment.intent, &governance.policy);
         }
     }
 

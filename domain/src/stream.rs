@@ -1,4 +1,4 @@
-//! Names of streams, such as `transfer-<id>`. Streams that exist only once, such as `charter`, need no
+//! Names of streams, such as `transfer-<id>`. Streams that exist only once, such as `governance`, need no
 //! id. The names contain no personal data.
 
 use crate::{
@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 /// The stream of an event, which is the history of one aggregate.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Stream {
-    Charter,
+    Governance,
     Proposal(ProposalId),
     Account(AccountId),
     Wallet(WalletId),
@@ -38,7 +38,7 @@ pub enum Stream {
 impl fmt::Display for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Charter => f.write_str("charter"),
+            Self::Governance => f.write_str("governance"),
             Self::Proposal(id) => write!(f, "proposal-{id}"),
             Self::Account(id) => write!(f, "account-{id}"),
             Self::Wallet(id) => write!(f, "wallet-{id}"),
@@ -65,10 +65,12 @@ impl FromStr for Stream {
 
     fn from_str(text: &str) -> Result<Self, TextError> {
         let refuse = || {
-            TextError(format!("`{text}` names no stream: expected `charter` or `<aggregate>-<id>`"))
+            TextError(format!(
+                "`{text}` names no stream: expected `governance` or `<aggregate>-<id>`"
+            ))
         };
         match text {
-            "charter" => return Ok(Self::Charter),
+            "governance" => return Ok(Self::Governance),
             "freezes" => return Ok(Self::Freezes),
             "prices" => return Ok(Self::Prices),
             "lists" => return Ok(Self::Lists),

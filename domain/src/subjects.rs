@@ -2,8 +2,8 @@
 //! id, and says nothing else about them.
 
 use crate::{
-    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp,
-    charter::ServiceAccountSignature, event::events, policy::Label, text::named_enum,
+    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, event::events,
+    governance::ServiceAccountSignature, policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::{

@@ -19,7 +19,7 @@
 //! # let entries = export.take(1).collect::<Result<Vec<_>, _>>()?;
 //! # log.append(Append { entries, idempotency: None }).await?;
 //! # let directory = tempfile::tempdir()?;
-//! // `log` has one entry: a charter with five signers.
+//! // `log` has one entry: a governance configuration with five signers.
 //! let projections = Projections::open(directory.path().join("read.db"))?;
 //! let follower = projections.clone();
 //! tokio::spawn(async move { follower.run(log).await });

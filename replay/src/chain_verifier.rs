@@ -7,7 +7,7 @@ use crate::{
     prepared::Prepared,
 };
 use serde::Serialize;
-use strongroom_domain::charter::{LogResumed, Resumption};
+use strongroom_domain::governance::{LogResumed, Resumption};
 use strongroom_eventlog::{ChainError, Digest, Frontier, HashChain, Head, TreeHead};
 
 /// What the auditor knows about a log from elsewhere.
@@ -27,7 +27,7 @@ pub struct LogSummary {
     pub head: Head,
     pub genesis: Digest,
     pub tree: TreeHead,
-    /// The log's name in checkpoints. `None` if entry 1 is not a charter.
+    /// The log's name in checkpoints. `None` if entry 1 is not a genesis entry.
     pub origin: Option<String>,
     /// The log's resumptions, in order.
     pub resumed: Vec<Resumed>,
@@ -90,7 +90,7 @@ impl ChainVerifier {
         self.tree.head()
     }
 
-    /// The log's name after the entries so far. `None` if entry 1 is not a charter.
+    /// The log's name after the entries so far. `None` if entry 1 is not a genesis entry.
     pub(crate) fn origin(&self) -> Option<Origin> {
         self.name.origin()
     }
@@ -187,7 +187,7 @@ impl ChainVerifier {
     pub(crate) fn finish(&self) -> Result<LogSummary, Finding> {
         let head = self.head();
         if head.position.get() == 0 {
-            let message = "the log has no entries: expected a charter";
+            let message = "the log has no entries: expected a genesis entry";
             return Err(Finding::from_fault(Fault::Truncated, message));
         }
         if let Some(pinned) = self.expected.head.filter(|pinned| pinned.position > head.position) {

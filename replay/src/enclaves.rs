@@ -119,9 +119,9 @@ pub fn enclaves(
         for (stream, event) in &checked.recorded.events {
             let Stream::Signer(signer) = stream else { continue };
             let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
-            let charter = checked.verifier.charter()?;
+            let governance = checked.verifier.governance()?;
             let report = &reached.report;
-            let text = statement::program(charter.log, *signer, &report.running, report.at);
+            let text = statement::program(governance.log, *signer, &report.running, report.at);
             checks.push(EnclaveCheck {
                 position: checked.position(),
                 signer: *signer,

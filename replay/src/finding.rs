@@ -183,7 +183,7 @@ impl From<Violation> for Finding {
 
 /// Distinguishes invalid signatures from other violations.
 fn fault_of(rule: ErrorCode) -> Fault {
-    if [ErrorCode::ApprovalSignature, ErrorCode::CharterSignature, ErrorCode::CeremonySignature]
+    if [ErrorCode::ApprovalSignature, ErrorCode::GovernanceSignature, ErrorCode::CeremonySignature]
         .contains(&rule)
     {
         Fault::BadSignature

@@ -49,7 +49,7 @@ enum Command {
     Enclaves(command::enclaves::Enclaves),
     /// Make a report for auditors again from the log, byte for byte.
     Report(command::report::Report),
-    /// Print the witness policy that a log's charter defines (C2SP tlog-policy).
+    /// Print the witness policy that a log's governance configuration defines (C2SP tlog-policy).
     Policy(PinnedLog),
     /// Run a witness, which cosigns checkpoints that continue what it saw before.
     Witness(command::witness::Witness),

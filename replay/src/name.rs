@@ -1,4 +1,4 @@
-//! The log's name in checkpoints (its *origin*), from its charter and resumptions. Each resumption gives
+//! The log's name in checkpoints (its *origin*), from its governance configuration and resumptions. Each resumption gives
 //! the log a new name, because a witness never cosigns two histories under the same one. New keys give
 //! it one too, so that each name has only one pair of keys.
 
@@ -7,7 +7,7 @@ use serde::Deserialize;
 use std::fmt;
 use strongroom_domain::{
     LogId,
-    charter::{LogResumed, PeopleChange, PeopleChanged},
+    governance::{LogResumed, PeopleChange, PeopleChanged},
 };
 use strongroom_eventlog::{Payload, TreeHead, export::RawEntry};
 
@@ -60,30 +60,30 @@ pub(crate) enum NameChange {
     NewKeys,
 }
 
-/// The part of a charter that contains the log's id. It can be read even if the rest can't.
+/// The part of a governance configuration that contains the log's id. It can be read even if the rest can't.
 #[derive(Deserialize)]
 struct FoundedFields {
-    charter: CharterFields,
+    governance: GovernanceFields,
 }
 
 #[derive(Deserialize)]
-struct CharterFields {
+struct GovernanceFields {
     log: LogId,
 }
 
-/// Returns what an entry says about the log's name: only a charter, a resumption and new keys say something.
+/// Returns what an entry says about the log's name: only the genesis entry, a resumption and new keys say something.
 pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
-    let is_charter_event = |element: &&&[u8]| element.starts_with(b"[\"charter\",");
-    let event = StoredEvent::read(payload.elements().iter().find(is_charter_event)?)?;
+    let is_governance_event = |element: &&&[u8]| element.starts_with(b"[\"governance\",");
+    let event = StoredEvent::read(payload.elements().iter().find(is_governance_event)?)?;
     match event.kind {
-        "charter.founded" => {
+        "governance.founded" => {
             let founded: FoundedFields = serde_json::from_str(event.fields).ok()?;
-            Some(NameChange::Founded(founded.charter.log))
+            Some(NameChange::Founded(founded.governance.log))
         }
-        "charter.log-resumed" => serde_json::from_str(event.fields)
+        "governance.log-resumed" => serde_json::from_str(event.fields)
             .ok()
             .map(|resumed| NameChange::Resumed(Box::new(resumed))),
-        "charter.people-changed" => {
+        "governance.people-changed" => {
             let changed: PeopleChanged = serde_json::from_str(event.fields).ok()?;
             matches!(changed.change, PeopleChange::ChangeLogKeys { .. })
                 .then_some(NameChange::NewKeys)
@@ -129,7 +129,7 @@ impl LogName {
         }
     }
 
-    /// `None` if entry 1 is not a charter.
+    /// `None` if entry 1 is not a genesis entry.
     pub(crate) fn origin(&self) -> Option<Origin> {
         Some(Origin { log: self.log?, resumption: self.number })
     }

@@ -100,7 +100,7 @@ impl WalletFindings {
 /// Returns how many observers the policy demands for a wallet, because the rules accept its key's signature only after
 /// so many have seen what it holds. `None` if it demands none, or if another epoch is open.
 fn demanded_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
-    let policy = &state.charter.in_force().ok()?.policy;
+    let policy = &state.governance.in_force().ok()?.policy;
     let holding = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
     let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, holding, held.asset));

@@ -111,7 +111,7 @@ fn check_cosigner_proof(
 ) -> Result<(), EventError> {
     let active =
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
-    let log = state.charter.in_force().map_err(|_| EventError::Unknown)?.log;
+    let log = state.governance.in_force().map_err(|_| EventError::Unknown)?.log;
     let text = statement::spend_proof(log, id, proven.epoch, active.proven_as());
     let places = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.

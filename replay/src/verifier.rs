@@ -16,7 +16,7 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, RecordedEntry, State, Tokens, audit::VerifiedState, charter::CharterInForce,
+    Asset, Event, RecordedEntry, State, Tokens, audit::VerifiedState, governance::ActiveGovernance,
     signer::SignerEvent,
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
@@ -74,8 +74,8 @@ impl Verifier {
         self.audited.state()
     }
 
-    pub fn charter(&self) -> Result<&CharterInForce, Finding> {
-        Ok(self.state().charter.in_force()?)
+    pub fn governance(&self) -> Result<&ActiveGovernance, Finding> {
+        Ok(self.state().governance.in_force()?)
     }
 
     pub const fn books(&self) -> &Books {

@@ -32,7 +32,7 @@ pub struct Newcomers {
 
 /// A new invitation.
 pub struct Invitation {
-    /// For the charter.
+    /// For the governance configuration.
     hash: String,
     /// The secret for the custody server.
     custody: String,
@@ -64,14 +64,14 @@ impl Desk {
         }
     }
 
-    /// Invites a person of the charter to the custody server and to the compliance server.
+    /// Invites a person of the governance configuration to the custody server and to the compliance server.
     pub fn invite_to_both(&self, person: &str) -> Invitation {
         let invitation = self.invitation();
         self.change_people(&json!({"invite": {"person": person, "invitation": invitation.hash}}));
         invitation
     }
 
-    /// Invites a person of the charter to the custody server.
+    /// Invites a person of the governance configuration to the custody server.
     pub fn invite(&self, person: &str) -> String {
         self.invite_to_both(person).custody
     }

@@ -34,7 +34,7 @@ use crate::regtest::{Devnet, Emulator, LightningNetwork};
 /// Long enough for a busy machine. Tests don't depend on it.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Confirmations that make any payment final under the charter's policy.
+/// Confirmations that make any payment final under the governance configuration's policy.
 pub const FINAL: u32 = 3;
 
 /// Confirmations after which the policy assumes that no reorganisation can undo a payment.
@@ -644,7 +644,7 @@ impl Deployment {
     }
 
     /// Fetches the receipt of a transfer from the server, and verifies it with `strongroom-replay`
-    /// under the policy in the log's charter. Returns the file and the program's output.
+    /// under the policy in the log's governance configuration. Returns the file and the program's output.
     pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
         let client = self.desk.auditor();
         let story = client.get(&format!("/transactions/{transfer}")).ok();
@@ -661,7 +661,11 @@ impl Deployment {
         let genesis = &self.desk.institution.genesis;
         let (code, output) = self.desk.replay(&["policy", &log, "--genesis", genesis]);
         assert_eq!(code, 0, "{output}");
-        assert_eq!(output, client.text("/log/policy"), "the server's policy is the charter's");
+        assert_eq!(
+            output,
+            client.text("/log/policy"),
+            "the server's policy is the governance configuration's"
+        );
         std::fs::write(&policy, output).expect("a file");
         let shown = receipt.display().to_string();
         let policy = policy.display().to_string();

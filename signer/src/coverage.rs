@@ -36,7 +36,7 @@ impl WitnessProgress {
         }
     }
 
-    /// Forgets all cosignatures, because the charter names other witnesses or log keys now.
+    /// Forgets all cosignatures, because the governance configuration names other witnesses or log keys now.
     pub fn forget(&mut self) {
         self.newest.clear();
     }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, SignerId, State,
     Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{VerifiedState, Violation},
-    charter::{CharterEvent, LogResumed, PeopleChange},
+    governance::{GovernanceEvent, LogResumed, PeopleChange},
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
@@ -234,8 +234,8 @@ impl Follower {
     pub fn ends_with(&self, signed: &SignedHead) -> bool {
         let Ok(audited) = self.audited() else { return false };
         signed.head == self.head()
-            && audited.state().charter.in_force().is_ok_and(|charter| {
-                signed.name_number == charter.resumptions && signed.counts_for(charter)
+            && audited.state().governance.in_force().is_ok_and(|governance| {
+                signed.name_number == governance.resumptions && signed.counts_for(governance)
             })
     }
 
@@ -362,7 +362,7 @@ impl Follower {
         self.check_running()?;
         self.coverage.note(counting.head().size, counting.cosigners(), now);
         // Any two checkpoints have 1 witness in common if each has more than half of them.
-        let majority = self.replayed.audited.state().charter.in_force()?.cosignatures(1);
+        let majority = self.replayed.audited.state().governance.in_force()?.cosignatures(1);
         Ok(self.coverage.size(majority))
     }
 
@@ -371,8 +371,8 @@ impl Follower {
     /// key is used. Two different logs can only both have enough cosignatures if that many witnesses
     /// cheat.
     pub fn require_cosigned(&self, position: u64, overlap: u16) -> Result<(), Refusal> {
-        let charter = self.replayed.audited.state().charter.in_force()?;
-        self.coverage.require_witnesses(position, charter.cosignatures(overlap))
+        let governance = self.replayed.audited.state().governance.in_force()?;
+        self.coverage.require_witnesses(position, governance.cosignatures(overlap))
     }
 
     /// Like [`Self::require_cosigned`], but the cosignatures must be recent. Needed before a key is
@@ -383,16 +383,16 @@ impl Follower {
         overlap: u16,
         now: Timestamp,
     ) -> Result<(), Refusal> {
-        let charter = self.replayed.audited.state().charter.in_force()?;
+        let governance = self.replayed.audited.state().governance.in_force()?;
         // An offline signer only gets cosignatures when custodians visit it.
-        let max_age_s = if charter.is_offline(self.pinned.signer) {
-            charter.policy.visits().max_age_s
+        let max_age_s = if governance.is_offline(self.pinned.signer) {
+            governance.policy.visits().max_age_s
         } else {
-            charter.witnessing.max_age_s
+            governance.witnessing.max_age_s
         };
         self.coverage.require_recent_witnesses(
             position,
-            charter.cosignatures(overlap),
+            governance.cosignatures(overlap),
             now,
             max_age_s,
         )
@@ -512,19 +512,19 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
 /// Returns whether earlier checkpoints no longer count after this event, because witnesses or the
 /// log's keys change.
 fn changes_witnesses(event: &Event) -> bool {
-    let Event::Charter(event) = event else { return false };
+    let Event::Governance(event) = event else { return false };
     match event {
-        CharterEvent::SignersChanged(_) => true,
-        CharterEvent::PeopleChanged(changed) => {
+        GovernanceEvent::SignersChanged(_) => true,
+        GovernanceEvent::PeopleChanged(changed) => {
             matches!(
                 changed.change,
                 PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }
             )
         }
-        CharterEvent::Founded(_)
-        | CharterEvent::PolicyChanged(_)
-        | CharterEvent::PolicyTightened(_)
-        | CharterEvent::LogResumed(_) => false,
+        GovernanceEvent::Founded(_)
+        | GovernanceEvent::PolicyChanged(_)
+        | GovernanceEvent::PolicyTightened(_)
+        | GovernanceEvent::LogResumed(_) => false,
     }
 }
 

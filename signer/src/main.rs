@@ -13,7 +13,7 @@ use std::{
 
 use clap::{Args, Parser, Subcommand};
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, PersonId, charter::LogResumed};
+use strongroom_domain::{Digest, PersonId, governance::LogResumed};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
@@ -39,10 +39,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create this signer's identity and its card for the charter, and a configuration if there is
+    /// Create this signer's identity and its card for the governance configuration, and a configuration if there is
     /// none
     Setup(console::setup::SetupArguments),
-    /// Create a signer without a network, and show its public enrolment for the charter
+    /// Create a signer without a network, and show its public enrolment for the governance configuration
     Init(Init),
     /// Pin the log that this signer follows, and its server's key
     Pin(console::setup::PinArguments),

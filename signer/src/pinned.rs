@@ -3,7 +3,7 @@
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
-    charter::{CharterEvent, Enrolment, LogResumed, SignerChange},
+    governance::{Enrolment, GovernanceEvent, LogResumed, SignerChange},
 };
 
 /// What a signer compares the log with.
@@ -18,7 +18,7 @@ pub struct TrustAnchor {
     pub witness_key: [u8; 32],
 }
 
-/// Checks that entry 1 is the pinned one, and that the charter lists this signer only with its own
+/// Checks that entry 1 is the pinned one, and that the governance configuration lists this signer only with its own
 /// keys.
 pub(crate) fn check_founding(
     recorded: &RecordedEntry,
@@ -33,9 +33,9 @@ pub(crate) fn check_founding(
         return Err(Refusal::new(ErrorCode::SignerGenesis, reason));
     }
     let Command::Found(founded) = &recorded.command else {
-        return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a charter"));
+        return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a genesis entry"));
     };
-    match founded.charter.signers.iter().find(|signer| signer.id == pinned.signer) {
+    match founded.governance.signers.iter().find(|signer| signer.id == pinned.signer) {
         Some(enrolment) => check_own_keys(enrolment, pinned),
         // A quorum may add this signer later.
         None => Ok(()),
@@ -45,7 +45,7 @@ pub(crate) fn check_founding(
 /// Checks an entry that adds this signer later.
 fn check_enrolment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     for (_, event) in &recorded.events {
-        if let Event::Charter(CharterEvent::SignersChanged(changed)) = event
+        if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = event
             && let SignerChange::Enrol(enrolment) = &changed.change
             && enrolment.id == pinned.signer
         {
@@ -56,12 +56,15 @@ fn check_enrolment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(),
 }
 
 fn check_own_keys(enrolment: &Enrolment, pinned: &TrustAnchor) -> Result<(), Refusal> {
-    // An offline signer cosigns nothing, so the charter lists no such key for it.
+    // An offline signer cosigns nothing, so the governance configuration lists no such key for it.
     let cosigns = enrolment.witness_key().is_none_or(|key| key.as_slice() == pinned.witness_key);
     if enrolment.identity_key.as_slice() == pinned.identity_key && cosigns {
         return Ok(());
     }
-    let reason = format!("the charter lists signer {} with other keys than it has", pinned.signer);
+    let reason = format!(
+        "the governance configuration lists signer {} with other keys than it has",
+        pinned.signer
+    );
     Err(Refusal::new(ErrorCode::SignerGenesis, reason))
 }
 

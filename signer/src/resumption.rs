@@ -7,7 +7,7 @@ use std::path::Path;
 use strongroom_domain::{
     Command, Digest, Head, RecordedEntry, Refusal, Stream,
     audit::VerifiedState,
-    charter::{CharterEvent, CharterInForce, LogResumed},
+    governance::{ActiveGovernance, GovernanceEvent, LogResumed},
 };
 
 use crate::{
@@ -45,8 +45,8 @@ pub enum ResumeError {
 /// What the log copy says about the certificate.
 #[derive(Default)]
 struct CopyContent {
-    /// The charter at the entry from which the log continues.
-    charter: Option<CharterInForce>,
+    /// The governance configuration at the entry from which the log continues.
+    governance: Option<ActiveGovernance>,
     /// The entry at the position of the abandoned head.
     abandoned: Option<Head>,
     last: Head,
@@ -98,7 +98,7 @@ fn check_certificate(
             .map_err(|violation| violation.to_string())?;
         first.get_or_insert(recorded.head.leaf);
         if recorded.head == resumption.from {
-            content.charter = audited.state().charter.in_force().ok().cloned();
+            content.governance = audited.state().governance.in_force().ok().cloned();
         }
         if recorded.head.position == resumption.abandoned.position {
             content.abandoned = Some(recorded.head);
@@ -112,8 +112,8 @@ fn check_certificate(
     if let Some(first) = first.filter(|first| *first != genesis) {
         return Err(ResumeError::Genesis { actual: first, pinned: genesis });
     }
-    let charter = content.charter.ok_or(ResumeError::Unknown(resumption.from))?;
-    certificate.check(&charter, resumption.from)?;
+    let governance = content.governance.ok_or(ResumeError::Unknown(resumption.from))?;
+    certificate.check(&governance, resumption.from)?;
     // The copy may contain a later resumption than the journal, if this signer followed the resumed
     // log without a certificate.
     if resumption.number <= content.last_number {
@@ -138,10 +138,10 @@ pub(crate) fn finish(
     if acknowledged.position > from.position {
         return Ok(0);
     }
-    let event = CharterEvent::from(certificate.clone()).into();
+    let event = GovernanceEvent::from(certificate.clone()).into();
     let command = Command::ResumeLog(certificate.clone());
     let continued =
-        RecordedEntry::payload(&command, &[(Stream::Charter, event)]).unwrap_or_default();
+        RecordedEntry::payload(&command, &[(Stream::Governance, event)]).unwrap_or_default();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;
     if cut > 0 {
         tracing::warn!(bytes = cut, entry = %from.position, "removed the abandoned end of the log copy");

@@ -11,7 +11,7 @@ use std::{
 
 use strongroom_domain::{
     Digest,
-    charter::{LogPin, TlsPublicKey},
+    governance::{LogPin, TlsPublicKey},
 };
 use strongroom_secrets::read_secret;
 use strongroom_signer::{

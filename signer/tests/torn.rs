@@ -69,12 +69,12 @@ impl Life {
         path
     }
 
-    /// The identity of the first signer in the charter.
+    /// The identity of the first signer in the governance configuration.
     fn pinned(&self) -> TrustAnchor {
         let payload = self.copy.split(|byte| *byte == b'\n').nth(1).unwrap();
         let command = Payload::parse(payload).unwrap().elements()[0];
         let Command::Found(founded) = serde_json::from_slice(command).unwrap() else { panic!() };
-        let me = founded.charter.signers[0].clone();
+        let me = founded.governance.signers[0].clone();
         TrustAnchor {
             genesis: self.ends[0].1.leaf,
             signer: me.id,

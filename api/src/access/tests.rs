@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_credentials::TokenParts;
-use strongroom_domain::{PersonId, Timestamp, charter::Role};
+use strongroom_domain::{PersonId, Timestamp, governance::Role};
 use strongroom_service::state::StateError;
 use uuid::Uuid;
 

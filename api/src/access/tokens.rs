@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts, TokenText};
-use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, charter::Role};
+use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, governance::Role};
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::Change;
 use subtle::ConstantTimeEq as _;
@@ -18,7 +18,7 @@ const PREFIX: &str = "token/";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Grant {
     pub person: PersonId,
-    /// The roles with which the token was issued. The charter may have taken some away since.
+    /// The roles with which the token was issued. The governance configuration may have taken some away since.
     pub roles: BTreeSet<Role>,
     #[serde(flatten)]
     pub bounds: ApiTokenScope,

@@ -6,7 +6,7 @@ use strongroom_domain::{
     Bytes, Command, ErrorCode, PersonId, ProposalId, Refusal, State,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    charter::{PeopleChange, Person, Role},
+    governance::{PeopleChange, Person, Role},
     policy::Policy,
     proposal::{Proposal, Subject},
     statement::{Answer, SignedAnswer},
@@ -50,7 +50,7 @@ fn about_proposals() -> Vec<Operation> {
             .says(
                 "Records the caller's answer to a proposal.",
                 "The caller signs the text that `GET /api/v1/approvals/{proposal}` returns with \
-                 their own key, which the charter contains. The server can't sign for them.",
+                 their own key, which the governance configuration contains. The server can't sign for them.",
             )
             // It needs no step-up, because the answer is signed with an approval key.
             .roles(&[Role::Approver])
@@ -152,7 +152,7 @@ struct AnswerApproval {
     /// What the person answers: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
     answer: Answer,
-    /// The public key with which the person signs, in hex. The charter must contain it.
+    /// The public key with which the person signs, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
     /// The signature over the whole text of the proposal, in hex. For Ed25519 and P-256 keys.
@@ -175,7 +175,7 @@ struct RelayAnswer {
     /// What the officer answers: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
     answer: Answer,
-    /// The passkey's public key, in hex. The charter must contain it.
+    /// The passkey's public key, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
     /// The answer of the passkey.
@@ -224,19 +224,19 @@ fn check_relayed(
     officer: PersonId,
     proposal: ProposalId,
 ) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let answers = state.proposals.get(&proposal).and_then(Proposal::answers);
     // The rules refuse an answer to a closed proposal, unless it is a repetition.
     let is_about_other = answers.is_some_and(|answers| {
         !matches!(answers.opened.subject, Subject::Clearance(_) | Subject::Withhold(_))
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
-    if !charter.machines.contains_key(&sender) || is_about_other || is_unknown {
+    if !governance.machines.contains_key(&sender) || is_about_other || is_unknown {
         let reason = "only the compliance server passes answers on, and only about clearing or \
                       withholding a payment";
         return Err(Refusal::new(ErrorCode::RoleMissing, reason));
     }
-    charter.may(officer, &[Role::Compliance])
+    governance.may(officer, &[Role::Compliance])
 }
 
 impl Application {
@@ -365,7 +365,10 @@ impl Application {
     pub async fn people(&self) -> Result<views::People, Failure> {
         let names = self.names().await;
         let members: Vec<Person> = self.bus().read(|state| {
-            state.charter.in_force().map(|charter| charter.people.values().cloned().collect())
+            state
+                .governance
+                .in_force()
+                .map(|governance| governance.people.values().cloned().collect())
         })?;
         let stored = People(self.0.parts.state.clone());
         let mut people = Vec::new();
@@ -380,13 +383,13 @@ impl Application {
             });
         }
         self.bus().read(|state| {
-            let charter = state.charter.in_force()?;
-            let machines = charter.machines.values().map(views::MachineView::from).collect();
-            let cosignatures = charter.cosignatures_by_threshold().into_iter().map(Into::into);
+            let governance = state.governance.in_force()?;
+            let machines = governance.machines.values().map(views::MachineView::from).collect();
+            let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
             Ok::<_, Failure>(views::People {
                 people,
                 machines,
-                witnessing: views::json(&charter.witnessing),
+                witnessing: views::json(&governance.witnessing),
                 cosignatures: cosignatures.collect(),
             })
         })
@@ -453,8 +456,8 @@ pub struct PasskeyToUse {
 impl Application {
     pub fn approval_keys(&self, caller: &Caller) -> Vec<ApprovalKey> {
         self.bus().read(|state| {
-            let charter = state.charter.in_force().ok();
-            let person = charter.and_then(|charter| charter.people.get(&caller.person));
+            let governance = state.governance.in_force().ok();
+            let person = governance.and_then(|governance| governance.people.get(&caller.person));
             person.map(|person| person.approval_keys.clone()).unwrap_or_default()
         })
     }

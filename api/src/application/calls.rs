@@ -15,8 +15,8 @@ pub(super) fn complete(
     asset: Asset,
     contract: &Address,
 ) -> Result<Option<Call>, Refusal> {
-    let charter = state.charter.in_force()?;
-    let functions = charter.policy.functions(asset.network(), contract);
+    let governance = state.governance.in_force()?;
+    let functions = governance.policy.functions(asset.network(), contract);
     let Some(requested) = requested else {
         let receive = functions.iter().find(|function| function.as_str() == Function::RECEIVE);
         let receive = receive.filter(|_| asset.is_native()).cloned();

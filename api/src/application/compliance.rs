@@ -12,9 +12,9 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
-    charter::{Role, ServiceAccount, ServiceAccountSignature},
     clearance::Answered,
     clients::{self, ClientStatusAuthor, ClientStatusSet},
+    governance::{Role, ServiceAccount, ServiceAccountSignature},
     lists::ListRead,
     observation::{MAX_FACTS, Observation},
     reconciliation::DifferenceResolved,
@@ -344,13 +344,13 @@ impl Application {
     }
 }
 
-/// Lists the observers of the charter.
+/// Lists the observers of the governance configuration.
 fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
-    let Ok(charter) = state.charter.in_force() else { return Vec::new() };
+    let Ok(governance) = state.governance.in_force() else { return Vec::new() };
     let observations = &state.reconciliation.observations;
     let status = |observer: &ServiceAccount| views::ObserverStatus {
         machine: observer.id.to_string(),
         last_entry_at: observations.last_entry(observer.id).map(|at| at.to_string()),
     };
-    charter.observers().map(status).collect()
+    governance.observers().map(status).collect()
 }

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     PersonId, ProposalId,
-    charter::{PeopleChange, Role},
+    governance::{PeopleChange, Role},
     policy::Label,
     proposal::{Proposal, Subject},
 };
@@ -175,7 +175,7 @@ impl Application {
             let Subject::People(PeopleChange::Enrol(person)) = &answers.opened.subject else {
                 return None;
             };
-            let is_new = !state.charter.in_force().ok()?.people.contains_key(&person.id);
+            let is_new = !state.governance.in_force().ok()?.people.contains_key(&person.id);
             (is_new && answers.opened.maker == caller.person).then_some(person.id)
         });
         let what = "open enrolment of yours";
@@ -196,10 +196,13 @@ impl Application {
         Ok(ContactView::new(person, contacts.remove(&person).unwrap_or_default()))
     }
 
-    /// Refuses machines, and ids that the charter doesn't have.
+    /// Refuses machines, and ids that the governance configuration doesn't have.
     fn require_member(&self, person: PersonId) -> Result<(), Failure> {
         let is_member = self.bus().read(|state| {
-            state.charter.in_force().is_ok_and(|charter| charter.people.contains_key(&person))
+            state
+                .governance
+                .in_force()
+                .is_ok_and(|governance| governance.people.contains_key(&person))
         });
         if is_member {
             return Ok(());

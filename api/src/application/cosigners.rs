@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_commands::transfer::{Cosigner, PsbtError, StoredAttempt};
 use strongroom_domain::{
-    Command, ErrorCode, Refusal, TransferId, charter::Role, transfer::PartiallySigned,
+    Command, ErrorCode, Refusal, TransferId, governance::Role, transfer::PartiallySigned,
 };
 use utoipa::ToSchema;
 

@@ -410,7 +410,7 @@ fn last_height(application: &Application, row: &Row) -> Result<Option<u64>, Quer
 fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u64>, QueryError> {
     let network = network(application, row)?;
     Ok(application.bus().read(|state| {
-        let policy = &state.charter.in_force().ok()?.policy;
+        let policy = &state.governance.in_force().ok()?.policy;
         policy.confirmations.get(&network?).map(|blocks| u64::from(*blocks))
     }))
 }

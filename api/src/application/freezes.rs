@@ -9,8 +9,8 @@ use serde_json::json;
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Command, FreezeId, KeyId, Network, Timestamp, TransferId, WalletId,
-    charter::Role,
     freeze::{self, FreezeScope},
+    governance::Role,
     key::Halted,
     transfer::Stopped,
 };

@@ -101,8 +101,10 @@ fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
         FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
         FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),
         FreezeScope::Destination { network, address } => {
-            let charter = state.charter.in_force().ok();
-            charter.and_then(|charter| Some(charter.policy.label(*network, address)?.to_string()))
+            let governance = state.governance.in_force().ok();
+            governance.and_then(|governance| {
+                Some(governance.policy.label(*network, address)?.to_string())
+            })
         }
         FreezeScope::Everything => None,
     };

@@ -16,7 +16,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId,
-    charter::Role,
+    governance::Role,
     key::{
         ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus,
         Protocol, RecoveryDrilled,
@@ -145,7 +145,7 @@ impl Application {
         let maker = caller.person;
         // The key's wallets can only be on a network of the policy, so a cosigner's key must fit one of these.
         let networks: Vec<&Chain> = self.bus().read(|state| {
-            let policy = state.charter.in_force().ok().map(|charter| &charter.policy);
+            let policy = state.governance.in_force().ok().map(|governance| &governance.policy);
             let networks = policy.into_iter().flat_map(|policy| policy.confirmations.keys());
             networks.filter_map(|network| Chain::for_network(*network).ok()).collect()
         });
@@ -261,7 +261,7 @@ impl Application {
         let missing = || Failure::NotFound { what: "key", id: id.to_string() };
         let (active, log) = self.bus().read(|state| {
             let active = state.keys.get(&id).ok_or_else(missing)?.existing()?.clone();
-            Ok::<_, Failure>((active, state.charter.in_force()?.log))
+            Ok::<_, Failure>((active, state.governance.in_force()?.log))
         })?;
         let places = self.stop_if_corrupt(places_of(&active))?;
         let statement = statement::spend_proof(log, id, active.epoch, active.proven_as());

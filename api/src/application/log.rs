@@ -6,7 +6,7 @@ use futures::{Stream, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::checkpoints::CosignedCheckpoint;
-use strongroom_domain::{TransferId, charter::Role};
+use strongroom_domain::{TransferId, governance::Role};
 use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
 use strongroom_projections::TRANSFERS;
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};

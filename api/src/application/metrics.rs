@@ -11,7 +11,7 @@ use std::{
 };
 
 use strongroom_commands::signers::SignerStats;
-use strongroom_domain::{Amount, SignerId, charter::Role, proposal::Proposal};
+use strongroom_domain::{Amount, SignerId, governance::Role, proposal::Proposal};
 use strongroom_rpc::Liquidity;
 
 use super::{Application, Operation, operation::get, views};

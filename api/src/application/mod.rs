@@ -164,7 +164,10 @@ impl Application {
     /// Default: the longest time that the policy allows.
     fn expiry(&self, expires_in_s: Option<u64>) -> Timestamp {
         let longest = self.bus().read(|state| {
-            state.charter.in_force().map_or(0, |charter| charter.policy.proposal_lifetime_s)
+            state
+                .governance
+                .in_force()
+                .map_or(0, |governance| governance.policy.proposal_lifetime_s)
         });
         self.bus().now().plus_seconds(expires_in_s.unwrap_or(longest))
     }

@@ -8,7 +8,7 @@ use std::{fmt::Display, future::Future, str::FromStr, sync::Arc};
 use futures::future::BoxFuture;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use utoipa::{
     IntoParams, ToSchema,
     openapi::{RefOr, Schema},

@@ -7,9 +7,9 @@ use strongroom_chains::{canonicalise, parse_address};
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
-    charter::PeopleChange,
     deposit::Deposit,
     fact_content,
+    governance::PeopleChange,
     policy::Policy,
     proposal::{ProposalKind, Subject},
 };

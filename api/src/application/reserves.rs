@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_domain::{
     Command, Digest,
-    charter::Role,
+    governance::Role,
     reserves::{self, Remark},
 };
 use utoipa::ToSchema;

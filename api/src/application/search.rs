@@ -84,8 +84,9 @@ impl Application {
             })
         };
         self.bus().read(|state| {
-            let charter = state.charter.in_force().ok();
-            let destinations = charter.iter().flat_map(|charter| &charter.policy.destinations);
+            let governance = state.governance.in_force().ok();
+            let destinations =
+                governance.iter().flat_map(|governance| &governance.policy.destinations);
             let results = destinations.filter(is_meant).take(MAX_RESULTS);
             let results = results.map(|destination| views::SearchResult {
                 kind: "destination".to_owned(),

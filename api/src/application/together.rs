@@ -8,8 +8,8 @@ use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Bytes, Command, MAX_TOGETHER, PersonId, ProposalId, Refusal, State, Stream, TextError,
-    Timestamp, approval_key::VoteEvidence, can_approve_together, charter::Role, statement_together,
-    why_left_out,
+    Timestamp, approval_key::VoteEvidence, can_approve_together, governance::Role,
+    statement_together, why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
 
@@ -81,7 +81,7 @@ struct ApproveTogether {
     /// The proposals that the text lists, in its order.
     #[schema(value_type = Vec<String>)]
     proposals: Vec<ProposalId>,
-    /// The public key with which the person signs, in hex. The charter must contain it.
+    /// The public key with which the person signs, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
     /// The signature over the whole text, in hex. For Ed25519 and P-256 keys.

@@ -10,9 +10,8 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, PersonId, ProposalId,
-    Refusal, State, Stream, TransferId,
-    charter::Role,
-    decide,
+    Refusal, State, Stream, TransferId, decide,
+    governance::Role,
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap},
     transfer::TransferEvent,
     wallet::OutPoint,
@@ -343,8 +342,8 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
     if asset.is_native() || fees_from.is_some() {
         return fees_from.unwrap_or(*account);
     }
-    let charter = state.charter.in_force().ok();
-    let upkeep = charter.and_then(|charter| charter.policy.upkeep.get(&asset.network()));
+    let governance = state.governance.in_force().ok();
+    let upkeep = governance.and_then(|governance| governance.policy.upkeep.get(&asset.network()));
     let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
     let owner = holding.and_then(|holding| {
         let (_, owner) = holding.address_at(AddressPath::OWN)?;

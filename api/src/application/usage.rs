@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use strongroom_domain::{
     ClientId, State,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     labels::LabelTarget,
     policy::{LimitUsed, VelocityLimit},
     usage::CountedFor,
@@ -46,22 +46,22 @@ impl Application {
     pub fn limits_used(&self, client: Option<ClientId>) -> Result<Vec<views::LimitUsed>, Failure> {
         let now = self.bus().now();
         self.bus().read(|state| {
-            let charter = state.charter.in_force()?;
+            let governance = state.governance.in_force()?;
             let mut groups = state.usage.groups();
             groups.insert(CountedFor::All);
             groups.extend(client.map(CountedFor::Client));
-            let used = charter.policy.limits_used(
+            let used = governance.policy.limits_used(
                 &state.usage,
                 (&state.wallets, &state.clients),
                 &groups,
                 now,
             );
-            Ok(used.into_iter().map(|used| limit_view(state, charter, &used)).collect())
+            Ok(used.into_iter().map(|used| limit_view(state, governance, &used)).collect())
         })
     }
 }
 
-fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> views::LimitUsed {
+fn limit_view(state: &State, governance: &ActiveGovernance, used: &LimitUsed) -> views::LimitUsed {
     let label_of = |labelled: LabelTarget| state.labels.get(labelled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
         CountedFor::Wallet(id) => {
@@ -71,7 +71,7 @@ fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> view
             ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id)))
         }
         CountedFor::Destination(network, address) => {
-            let label = charter.policy.label(*network, address);
+            let label = governance.policy.label(*network, address);
             ("destination", Some(address.to_string()), label.map(ToString::to_string))
         }
         CountedFor::Initiator(id) => ("initiator", Some(id.to_string()), None),
@@ -82,7 +82,7 @@ fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> view
         VelocityLimit::Amount { asset, units } => (units.to_string(), asset.to_string()),
         VelocityLimit::Count { transfers } => (transfers.to_string(), "transfers".to_owned()),
         VelocityLimit::Value { minor_units } => {
-            let source = charter.policy.prices.as_ref();
+            let source = governance.policy.prices.as_ref();
             let currency = source.map(|source| source.currency.to_string());
             (minor_units.to_string(), currency.unwrap_or_default())
         }

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Asset,
-    charter::{Cosignatures, Person, ServiceAccount},
+    governance::{Cosignatures, Person, ServiceAccount},
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;

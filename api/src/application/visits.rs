@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{
     Command, ErrorCode, Refusal, SignerId, State,
-    charter::Role,
+    governance::Role,
     key::Key,
     signer::Visited,
     transfer::{Transfer, TransferRequest},
@@ -110,7 +110,7 @@ impl Application {
         let signer: SignerId = call.id()?;
         let medium = call.request;
         let (last_read, overlap, approval_times) = self.bus().read(|state| {
-            if !state.charter.in_force()?.is_offline(signer) {
+            if !state.governance.in_force()?.is_offline(signer) {
                 return Err(Failure::NotFound { what: "offline signer", id: signer.to_string() });
             }
             let visit = state.signers.get(&signer).and_then(|signer| signer.visit.as_ref());

@@ -2,7 +2,7 @@
 //! the rest can contain a secret.
 
 use serde::Deserialize;
-use strongroom_domain::{SignerId, charter::Role, labels::LabelTarget};
+use strongroom_domain::{SignerId, governance::Role, labels::LabelTarget};
 use strongroom_webhooks::{Delivery, Message, OutboxError};
 use utoipa::IntoParams;
 

@@ -1,4 +1,4 @@
-//! Says who may use which operation. Roles are read from the charter for each request.
+//! Says who may use which operation. Roles are read from the governance configuration for each request.
 //!
 //! These rules decide who may ask. Afterwards the policy, the quorum and freezes still apply, and signers enforce
 //! them. `docs/integrate/authorisation.md` shows what they allow each role.
@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
-use strongroom_domain::{ErrorCode, Refusal, charter::Role};
+use strongroom_domain::{ErrorCode, Refusal, governance::Role};
 
 use crate::{
     caller::{Caller, Credential},
@@ -51,7 +51,7 @@ pub const OPERATORS: &[Role] = &[
     Role::Administrator,
 ];
 
-/// Roles that can't change more because of another role. So an administrator moves no funds, even if the charter
+/// Roles that can't change more because of another role. So an administrator moves no funds, even if the governance configuration
 /// gives them another role by mistake. Both can read what their other roles can.
 const STRICT_ROLES: [Role; 2] = [Role::Administrator, Role::Regulator];
 

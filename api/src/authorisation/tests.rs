@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, fmt::Write as _};
 
 use strongroom_credentials::ApiTokenId;
-use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
+use strongroom_domain::{ClientId, PersonId, Timestamp, governance::Role};
 use uuid::Uuid;
 
 use super::{Authorisation, Permission, Settings};
@@ -158,7 +158,7 @@ fn without_a_passkey_people_only_read_whatever_their_roles() {
             let may = authorisation.permits(&guest, name);
             assert!(is_allowed || authorisation.permits_anybody(name) || !may, "{role:?}: {name}");
         }
-        assert!(authorisation.permits(&guest, "read-charter"), "{role:?}");
+        assert!(authorisation.permits(&guest, "read-governance"), "{role:?}");
     }
     let officer = caller(Credential::Guest, [Role::Officer]);
     let refused = authorisation.require(&officer, "freeze");

@@ -19,10 +19,10 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
-    charter::{Person, Role},
     check_deposit_observed,
     clearance::{Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
+    governance::{Person, Role},
     proposal::Proposal,
 };
 use strongroom_service::state::ServerState;
@@ -102,15 +102,18 @@ impl Job for Mailer {
 
     fn items(&self) -> Vec<PersonId> {
         self.bus.read(|state| {
-            let charter = state.charter.in_force();
-            charter.map(|charter| charter.people.keys().copied().collect()).unwrap_or_default()
+            let governance = state.governance.in_force();
+            governance
+                .map(|governance| governance.people.keys().copied().collect())
+                .unwrap_or_default()
         })
     }
 
     /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
     async fn step(&self, id: &PersonId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
         // Programs, and people who have left, get no mail.
-        let person = self.bus.read(|state| state.charter.in_force().ok()?.people.get(id).cloned());
+        let person =
+            self.bus.read(|state| state.governance.in_force().ok()?.people.get(id).cloned());
         let Some(person) = person.filter(|person| !person.program) else { return Ok(Next::Done) };
         let now = self.bus.now();
         let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));

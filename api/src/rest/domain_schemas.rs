@@ -13,7 +13,7 @@ mod tests {
 
     use serde::{Serialize, de::DeserializeOwned};
     use serde_json::{Map, Value, json};
-    use strongroom_domain::{Token, approval_key, charter, clients, key, policy, proposal};
+    use strongroom_domain::{Token, approval_key, clients, governance, key, policy, proposal};
 
     static SCHEMAS: LazyLock<Map<String, Value>> =
         LazyLock::new(|| serde_json::from_str(include_str!("domain_schemas.json")).unwrap());
@@ -167,12 +167,12 @@ mod tests {
         compare::<clients::ClientStatus>("ClientStatus");
         compare::<approval_key::VoteEvidence>("ApprovalEvidence");
         compare::<approval_key::ApprovalKey>("ApprovalKey");
-        compare::<charter::Witnessing>("Witnessing");
-        compare::<charter::OutsideWitness>("OutsideWitness");
+        compare::<governance::Witnessing>("Witnessing");
+        compare::<governance::OutsideWitness>("OutsideWitness");
         compare::<key::KeyChange>("KeyChange");
         compare::<key::Joining>("JoiningSigner");
         let algorithms = &SCHEMAS["OutsideWitness"]["properties"]["algorithm"];
-        compare_names::<charter::WitnessAlgorithm>(algorithms);
+        compare_names::<governance::WitnessAlgorithm>(algorithms);
     }
 
     fn read_from_domain(path: &str) -> Value {
@@ -187,8 +187,8 @@ mod tests {
             ("PolicyDocument", "tighten-policy", "/policy"),
             ("ClientStatus", "set-client-status", "/status"),
             ("ApprovalEvidence", "answer-proposal", "/evidence"),
-            ("ApprovalKey", "found", "/charter/people/1/approval_keys/0"),
-            ("Witnessing", "found", "/charter/witnessing"),
+            ("ApprovalKey", "found", "/governance/people/1/approval_keys/0"),
+            ("Witnessing", "found", "/governance/witnessing"),
             ("KeyChange", "request-key-change", "/change"),
         ] {
             let golden = read_from_domain(&format!("tests/golden/{command}.json"));

@@ -7,7 +7,7 @@
 
 use std::{collections::HashMap, iter, sync::LazyLock};
 
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 
 use crate::{
     application::{self, OPERATIONS},
@@ -181,7 +181,7 @@ static OTHERS: &[Other] = &[
             ("GET", "/compliance/report"),
         ],
     ),
-    ("read-charter", ALL_ROLES, &[]),
+    ("read-governance", ALL_ROLES, &[]),
     ("read-policy", ALL_ROLES, &[("GET", "/policy"), ("GET", "/policy/change")]),
     ("read-signers", ALL_ROLES, &[]),
     // A webhook has an id of its own, and so has each message.

@@ -19,8 +19,7 @@ use crate::{
 };
 
 /// The answer to every signature that isn't by a machine in force.
-pub(super) const MACHINE_REFUSED: &str =
-    "no machine of the charter can send this request: check its key, network and expiry";
+pub(super) const MACHINE_REFUSED: &str = "no machine of the governance configuration can send this request: check its key, network and expiry";
 
 /// The hash of an API token, and the address that sent it. WebSockets keep it, to check it again.
 #[derive(Clone)]
@@ -56,7 +55,7 @@ impl SignIn {
             tracing::warn!(%token, %from, "refused a token, because it can't be used from this address");
             return Err(Failure::Unauthenticated);
         }
-        let roles = self.charter.roles(grant.person).ok_or(Failure::Unauthenticated)?;
+        let roles = self.governance.roles(grant.person).ok_or(Failure::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
@@ -78,9 +77,9 @@ impl SignIn {
         let now = self.now();
         let session = self.people.session(person, &secret, now).await?;
         let Some(mut session) = session else { return Ok(None) };
-        let Some(roles) = self.charter.roles(session.person) else { return Ok(None) };
+        let Some(roles) = self.governance.roles(session.person) else { return Ok(None) };
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);
-        if invitation.is_some_and(|hash| self.charter.invited(&hash) != Some(session.person)) {
+        if invitation.is_some_and(|hash| self.governance.invited(&hash) != Some(session.person)) {
             // A quorum has replaced the invitation, because it was lost or stolen.
             return Ok(None);
         }
@@ -104,8 +103,9 @@ impl SignIn {
             tracing::warn!(machine = %claimed.machine, %from, reason, "refused a signed request");
             Failure::RequestSignature(MACHINE_REFUSED)
         };
-        let machine = self.charter.machine(claimed.machine);
-        let machine = machine.ok_or_else(|| refused("the charter has no such machine"))?;
+        let machine = self.governance.machine(claimed.machine);
+        let machine =
+            machine.ok_or_else(|| refused("the governance configuration has no such machine"))?;
         let key = VerifyingKey::try_from(machine.key.0.as_slice());
         let key = key.map_err(|_| refused("the machine's key can't be read"))?;
         let parts = SignableRequest {

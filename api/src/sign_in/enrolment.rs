@@ -10,7 +10,7 @@ use strongroom_store::Change;
 use webauthn_rs::prelude::RegisterPublicKeyCredential;
 
 use super::{
-    CharterFacts, CurrentSession, NewPasskeyQuestion, SignIn,
+    CurrentSession, GovernanceView, NewPasskeyQuestion, SignIn,
     ceremony::{Ceremony, Invited},
     entry::normalized_name,
     recovery_code,
@@ -80,7 +80,7 @@ impl SignIn {
         let Ceremony::Enrol { invited, state } = open.ceremony else {
             return Err(Failure::InvitationRefused);
         };
-        // The charter may have changed since `begin_enrolment`.
+        // The governance configuration may have changed since `begin_enrolment`.
         let person = self.invited(&invited.invitation)?;
         if current.session.invitation != Some(invited.invitation) || person != invited.person {
             return Err(Failure::InvitationRefused);
@@ -150,18 +150,18 @@ impl SignIn {
     }
 
     fn invited(&self, invitation: &Digest) -> Result<PersonId, Failure> {
-        self.charter.invited(invitation).ok_or(Failure::InvitationRefused)
+        self.governance.invited(invitation).ok_or(Failure::InvitationRefused)
     }
 }
 
-/// Ends all invitations of the charter, because nobody knows any more which were used. Otherwise whoever has somebody's
+/// Ends all invitations of the governance configuration, because nobody knows any more which were used. Otherwise whoever has somebody's
 /// old one could create that person's passkey.
 pub(super) async fn end_invitations(
     people: &People,
-    charter: &CharterFacts,
+    governance: &GovernanceView,
     now: Timestamp,
 ) -> Result<(), StateError> {
-    for (person, invitation) in charter.invitations() {
+    for (person, invitation) in governance.invitations() {
         let end = |credentials: &mut Credentials| {
             credentials.used_invitations.insert(invitation);
             Ok::<_, StateError>(())

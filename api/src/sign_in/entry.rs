@@ -59,7 +59,7 @@ impl SignIn {
             let is_right = account
                 .zip(hash)
                 .is_some_and(|(account, hash)| account.recovery_codes.remove(&hash));
-            if !is_right || self.charter.roles(person).is_none() {
+            if !is_right || self.governance.roles(person).is_none() {
                 return Err(Failure::SignInRefused);
             }
             Ok(credentials.begin_session(person, Method::RecoveryCode, None, from, now))

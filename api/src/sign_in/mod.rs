@@ -1,11 +1,11 @@
 //! How people and machines show who they are: invitations, passkeys, recovery codes, sessions, API tokens and
-//! signed requests. The charter says what they may do.
+//! signed requests. The governance configuration says what they may do.
 
 mod callers;
 mod ceremony;
-mod charter_facts;
 mod enrolment;
 mod entry;
+mod governance_view;
 mod passkey;
 mod peer;
 mod recovery_code;
@@ -15,8 +15,8 @@ mod step_up;
 
 pub use callers::PresentedToken;
 pub use ceremony::{NewPasskeyQuestion, PasskeyQuestion};
-pub use charter_facts::CharterFacts;
 pub use enrolment::Enrolled;
+pub use governance_view::GovernanceView;
 pub use passkey::CopiedPasskeys;
 pub use peer::{Peer, is_proxy};
 pub use site::{CSRF_HEADER, Site, SiteError, csrf_token};
@@ -51,7 +51,7 @@ pub struct SignInParts {
     pub program: ServiceKind,
     pub state: ServerState,
     pub sealer: Arc<Sealer>,
-    pub charter: CharterFacts,
+    pub governance: GovernanceView,
     pub clock: Clock,
     /// Whether this server has served the log before. Then a new `state` replaces one that is lost.
     pub has_served: bool,
@@ -62,7 +62,7 @@ pub struct SignInParts {
 pub struct SignIn {
     program: ServiceKind,
     site: Arc<Site>,
-    charter: CharterFacts,
+    governance: GovernanceView,
     people: People,
     tokens: ApiTokens,
     nonces: Arc<Nonces>,
@@ -96,18 +96,18 @@ impl SignIn {
         listens: SocketAddr,
         parts: SignInParts,
     ) -> Result<Self, SignInError> {
-        let SignInParts { program, state, sealer, charter, clock, has_served } = parts;
+        let SignInParts { program, state, sealer, governance, clock, has_served } = parts;
         let site = Self::main_site(program, config, listens)?;
         let proxies = config.trusted_proxies.clone().unwrap_or_default();
         let people = People(state.clone());
         // The state is new until the secret for names is created below. So after a crash, this is done again.
         if has_served && state.is_new().await? {
-            enrolment::end_invitations(&people, &charter, clock()).await?;
+            enrolment::end_invitations(&people, &governance, clock()).await?;
         }
         Ok(Self {
             program,
             site: Arc::new(site),
-            charter,
+            governance,
             nonces: Arc::new(Nonces::new(clock())),
             names_secret: Arc::new(state.secret("names").await?),
             people,

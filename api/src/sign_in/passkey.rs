@@ -10,7 +10,7 @@ use p256::ecdsa::SigningKey;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};
 use strongroom_commands::worker::{Job, Next, StepError, Wait};
-use strongroom_domain::{PersonId, charter::Role};
+use strongroom_domain::{PersonId, governance::Role};
 use webauthn_rs::prelude::{
     Passkey, PasskeyRegistration, PublicKeyCredential, RegisterPublicKeyCredential, WebauthnError,
 };
@@ -120,8 +120,8 @@ impl SignIn {
                 return Err(Failure::SignInRefused);
             }
         };
-        // People who left the charter can still have passkeys.
-        self.charter.roles(person).ok_or(Failure::SignInRefused)?;
+        // People who left the governance configuration can still have passkeys.
+        self.governance.roles(person).ok_or(Failure::SignInRefused)?;
         // One change, so that no proof has an effect without being remembered as used.
         let accept = |credentials: &mut Credentials| {
             // A new invitation may have replaced the passkey meanwhile.
@@ -184,11 +184,11 @@ impl Job for CopiedPasskeys {
     type Scratch = ();
 
     fn items(&self) -> Vec<PersonId> {
-        self.0.charter.people()
+        self.0.governance.people()
     }
 
     async fn step(&self, person: &PersonId, (): &mut ()) -> Result<Next, StepError> {
-        if self.0.charter.roles(*person).is_none() {
+        if self.0.governance.roles(*person).is_none() {
             return Ok(Next::Done);
         }
         let credentials = self.0.people.get(*person).await?;
@@ -213,7 +213,7 @@ mod tests {
     use crate::access::Account;
     use crate::{
         config::SignInConfig,
-        sign_in::{CharterFacts, SignInParts},
+        sign_in::{GovernanceView, SignInParts},
     };
     use strongroom_credentials::ServiceKind;
     use strongroom_service::state::StateError;
@@ -226,7 +226,7 @@ mod tests {
             program: ServiceKind::Custody,
             sealer,
             state,
-            charter: CharterFacts::new(|see| see(&State::default())),
+            governance: GovernanceView::new(|see| see(&State::default())),
             clock: Arc::new(|| Timestamp::from_micros(1_795_367_880_000_000)),
             has_served: false,
         };

@@ -78,7 +78,8 @@ impl ClaimedSignature {
         let nonce = nonce.filter(|nonce| (16..=128).contains(&nonce.len()));
         let nonce =
             nonce.ok_or("`nonce` is missing: 16 to 128 characters that are new each time")?;
-        let machine = machine.ok_or("`keyid` is missing: the machine's id in the charter")?;
+        let machine = machine
+            .ok_or("`keyid` is missing: the machine's id in the governance configuration")?;
         if created > now.plus_seconds(MAX_CLOCK_LEAD_S) {
             return Err("`created` is in the future: check the machine's clock");
         }

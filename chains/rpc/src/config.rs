@@ -8,7 +8,7 @@ use std::{
 
 use rustls::ClientConfig;
 use serde::Deserialize;
-use strongroom_domain::{Network, charter::TlsPublicKey};
+use strongroom_domain::{Network, governance::TlsPublicKey};
 
 use crate::{ChainNode, Credentials, Endpoint, connect};
 

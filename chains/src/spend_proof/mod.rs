@@ -69,10 +69,10 @@ pub fn payload(protocol: Protocol, epoch: u32, statement: &str) -> SigningPayloa
 /// Verifies the spend proof of an event `key.proven`. `state` is the log's state after it.
 pub fn check_proven(state: &State, id: KeyId, proven: &Proven) -> Result<(), SpendProofError> {
     let active = state.keys.get(&id).and_then(|key| key.existing().ok());
-    let (Some(active), Ok(charter)) = (active, state.charter.in_force()) else {
+    let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
         return Err(SpendProofError::NoKey);
     };
-    let text = statement::spend_proof(charter.log, id, proven.epoch, active.proven_as());
+    let text = statement::spend_proof(governance.log, id, proven.epoch, active.proven_as());
     verify_proof(active, proven.epoch, &text, &proven.signatures)
 }
 

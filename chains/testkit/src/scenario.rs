@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_domain::{
     Branch, Bytes, Command, Intent, PersonId,
-    charter::{CharterText, Enrolment, Role},
+    governance::{Enrolment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
     statement,
@@ -18,7 +18,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::confirm_key,
     genesis::{
-        allowlisted, charter_for, genesis_command, link, person, policy_for, quorum,
+        allowlisted, genesis_command, governance_for, link, person, policy_for, quorum,
         simulated_signer,
     },
     names::{ANN, BEN, CAT, CLIENT, LOG, MAKER, key_of, label, public},
@@ -82,8 +82,8 @@ fn initialize(keys: &[WalletKeys; 2], delay_s: u64) -> TestLedger {
     ledger
 }
 
-/// [`charter_for`], with the overrides that the golden files require.
-fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> CharterText {
+/// [`governance_for`], with the overrides that the golden files require.
+fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
     let allowlist = vec![
         allowlisted(LTC.network, ltc.destination.clone(), "exchange-ltc"),
         allowlisted(ETH.network, eth.destination.clone(), "exchange-eth"),
@@ -106,7 +106,11 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> CharterText {
     ];
     people.extend([ANN, BEN, CAT].map(|id| person(id, &[Role::Approver], &["board"])));
     people.push(person(PersonId(Uuid::from_u128(0xad)), &[Role::Administrator], &[]));
-    CharterText { name: label("house"), people, ..charter_for(LOG, signers.collect(), policy) }
+    GovernanceConfig {
+        name: label("house"),
+        people,
+        ..governance_for(LOG, signers.collect(), policy)
+    }
 }
 
 fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestLedger {

@@ -4,8 +4,8 @@ use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, tra
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, ErrorCode,
     Event, Intent, PersonId, ProposalId, Refusal,
-    charter::{PeopleChange, Role, ServiceAccount},
     deposit::{DepositOrigin, DepositSeen},
+    governance::{PeopleChange, Role, ServiceAccount},
     policy::{Label, Policy},
     proposal::{Booking, Subject},
     signer::{ProgramReport, SignerBuild},
@@ -96,7 +96,7 @@ impl Steps for TestLedger {
     }
 
     fn destination(&self, ids: TestWallet) -> Address {
-        let allowlist = &self.state.charter.in_force().unwrap().policy.destinations;
+        let allowlist = &self.state.governance.in_force().unwrap().policy.destinations;
         allowlist.iter().find(|entry| entry.network == ids.network).unwrap().address.clone()
     }
 

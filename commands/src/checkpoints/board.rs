@@ -11,7 +11,7 @@ use std::{
 use strongroom_eventlog::{Cosigner, KeyName};
 use tokio::sync::watch;
 
-/// Older cosignatures are forgotten, because no key accepts them, whatever the charter says.
+/// Older cosignatures are forgotten, because no key accepts them, whatever the governance configuration says.
 const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The checkpoints with enough cosignatures, newest and earlier ones. Clones share them.

@@ -78,7 +78,7 @@ impl SharedHealth {
         });
     }
 
-    /// Forgets the witnesses that the charter doesn't name any more.
+    /// Forgets the witnesses that the governance configuration doesn't name any more.
     pub(super) fn retain_witnesses(&self, named: &BTreeSet<String>) {
         self.update(|health| {
             health.silent.retain(|name, _| named.contains(name));

@@ -38,7 +38,7 @@ pub enum LogRollbackError {
 }
 
 /// Reads saved earlier checkpoints. Leaves out those without enough cosignatures of the witnesses that the
-/// present charter names.
+/// present governance configuration names.
 pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
     let policy = Policy::current(bus).ok();
     let verified = |text: &String| {
@@ -52,7 +52,7 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 }
 
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
-/// because the log was resumed, or the charter names other witnesses or log keys since.
+/// because the log was resumed, or the governance configuration names other witnesses or log keys since.
 pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
     let policy = Policy::current(bus).map_err(LogRollbackError::Damaged)?;
     let resumptions = policy.resumptions();

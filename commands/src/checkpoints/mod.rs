@@ -36,7 +36,7 @@ use std::{
     },
     time::Duration,
 };
-use strongroom_domain::{KeyId, charter::CharterInForce};
+use strongroom_domain::{KeyId, governance::ActiveGovernance};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, timeout},
@@ -62,7 +62,7 @@ pub struct CheckpointParts {
     pub bus: Bus,
     /// Contains the checkpoint that was saved before the server started.
     pub board: CheckpointCache,
-    /// All configured witnesses. Only those that the charter names are asked.
+    /// All configured witnesses. Only those that the governance configuration names are asked.
     pub witnesses: Vec<Arc<dyn Witness>>,
     pub signer: Arc<dyn CheckpointSigner>,
     pub keeper: Arc<dyn CheckpointStore>,
@@ -137,8 +137,11 @@ impl Checkpoints {
     ) -> Result<(), NotWitnessed> {
         let shared = &self.0;
         let requirements = shared.bus.read(|state| {
-            let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-            Ok::<_, String>((charter.cosignatures(common_witnesses), charter.witnessing.max_age_s))
+            let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+            Ok::<_, String>((
+                governance.cosignatures(common_witnesses),
+                governance.witnessing.max_age_s,
+            ))
         });
         let (needed, max_age_s) =
             requirements.map_err(|reason| NotWitnessed { position, reason })?;
@@ -214,7 +217,7 @@ impl Checkpoints {
 impl Shared {
     /// `None` until the log is founded.
     fn origin(&self) -> Option<String> {
-        self.bus.read(|state| state.charter.in_force().ok().map(CharterInForce::origin))
+        self.bus.read(|state| state.governance.in_force().ok().map(ActiveGovernance::origin))
     }
 
     fn policy(&self) -> Result<Arc<Policy>, String> {

@@ -1,9 +1,9 @@
-//! Decides which checkpoints count, by the signers and witnesses that the charter names. The [`Policy`] here is only
+//! Decides which checkpoints count, by the signers and witnesses that the governance configuration names. The [`Policy`] here is only
 //! about witnesses. It is not the institution's policy for transfers.
 
 use crate::Bus;
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
-use strongroom_domain::charter::CharterInForce;
+use strongroom_domain::governance::ActiveGovernance;
 use strongroom_eventlog::{
     Checkpoint, Cosigner, LogVerifier, Note, NoteSignature, TreeHead, WitnessPolicy,
 };
@@ -20,24 +20,24 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The current charter's policy: more than half of the enrolled signers and outside witnesses
+    /// The current governance configuration's policy: more than half of the enrolled signers and outside witnesses
     /// must have cosigned, including a signer. So any two checkpoints have a witness in common, and an honest one cosigns only
     /// one history of the log. Each key has its own number in addition.
-    pub fn new(charter: &CharterInForce) -> Result<Self, String> {
-        let log = charter.log_verifier().map_err(|refusal| refusal.reason)?;
-        let witnesses = charter.witness_policy().map_err(|refusal| refusal.reason)?;
+    pub fn new(governance: &ActiveGovernance) -> Result<Self, String> {
+        let log = governance.log_verifier().map_err(|refusal| refusal.reason)?;
+        let witnesses = governance.witness_policy().map_err(|refusal| refusal.reason)?;
         Ok(Self {
-            origin: charter.origin(),
-            first_origin: format!("strongroom/{}", charter.log),
-            resumptions: charter.resumptions,
-            needed: charter.receipt_cosignatures(),
+            origin: governance.origin(),
+            first_origin: format!("strongroom/{}", governance.log),
+            resumptions: governance.resumptions,
+            needed: governance.receipt_cosignatures(),
             log,
             witnesses,
         })
     }
 
     pub(super) fn current(bus: &Bus) -> Result<Self, String> {
-        bus.read(|state| Self::new(state.charter.in_force().map_err(|refusal| refusal.reason)?))
+        bus.read(|state| Self::new(state.governance.in_force().map_err(|refusal| refusal.reason)?))
     }
 
     pub fn origin(&self) -> &str {
@@ -120,12 +120,12 @@ pub(super) struct CosignatureCollector {
 
 impl CosignatureCollector {
     /// Verifies a witness's signature lines, and adds the newest one. Ignores lines of keys that
-    /// the charter doesn't name.
+    /// the governance configuration doesn't name.
     pub(super) fn add(&mut self, name: &str, lines: &str) -> Result<(), String> {
         let lines = NoteSignature::parse_lines(lines).map_err(|error| error.to_string())?;
         let keys = self.policy.witnesses.witnesses().iter().map(strongroom_eventlog::Witness::key);
         let key = keys.into_iter().find(|key| key.name().as_str() == name);
-        let key = key.ok_or("the charter names no such witness")?;
+        let key = key.ok_or("the governance configuration names no such witness")?;
         let mut newest = None;
         for line in lines.into_iter().filter(|line| key.is_named_by(line)) {
             let time = key.verify(self.note.text(), &line).map_err(|error| error.to_string())?;
@@ -136,7 +136,8 @@ impl CosignatureCollector {
                 newest = Some((time, line));
             }
         }
-        let reason = "its answer has no signature of the key that the charter names";
+        let reason =
+            "its answer has no signature of the key that the governance configuration names";
         let (_, line) = newest.ok_or(reason)?;
         // Adds one line for each witness, because a note has limited room.
         if self.cosigners.contains(name) {

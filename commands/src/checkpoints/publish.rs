@@ -14,7 +14,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use tokio::time::{Instant, sleep};
 
 /// The delay between two rounds while callers wait for newer cosignatures and the log has no new

@@ -90,7 +90,7 @@ pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64
 }
 
 impl Draft {
-    /// Asks all witnesses that the charter names at once, until all have answered. Tells `posted` of each checkpoint
+    /// Asks all witnesses that the governance configuration names at once, until all have answered. Tells `posted` of each checkpoint
     /// with enough cosignatures. Returns a description of the missing ones.
     async fn collect(
         self,

@@ -47,8 +47,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
     Actor, Command, DepositId, Network, Position, State, TransferId, can_credit,
-    charter::Role,
     deposit::{BlockRef, Deposit, DepositSeen},
+    governance::Role,
     missing_observers,
     observation::ChainFact,
 };

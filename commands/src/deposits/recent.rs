@@ -111,8 +111,8 @@ fn watched_height(deposit: &Deposit, tip: u64, depth: u64) -> Option<u64> {
 
 /// The number of confirmations after which the policy expects no reorganisation.
 pub(super) fn settled_after(state: &State, network: Network) -> u64 {
-    let charter = state.charter.in_force().ok();
-    charter.map_or(u64::MAX, |charter| charter.policy.settled_after(network).into())
+    let governance = state.governance.in_force().ok();
+    governance.map_or(u64::MAX, |governance| governance.policy.settled_after(network).into())
 }
 
 /// Whether a block has `depth` confirmations. The block itself is the first.

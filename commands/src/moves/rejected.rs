@@ -4,7 +4,7 @@
 use super::{RETRY_INTERVAL, choice::MAX_CANDIDATES};
 use crate::worker::{Next, Wait, after};
 use std::collections::BTreeMap;
-use strongroom_domain::{AddressPath, Asset, Timestamp, charter::Role};
+use strongroom_domain::{AddressPath, Asset, Timestamp, governance::Role};
 
 /// The rejected moves, by token and address.
 #[derive(Default)]

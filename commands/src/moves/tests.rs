@@ -8,13 +8,13 @@ use super::{
 use std::cell::Cell;
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
-    charter::{CharterEvent, Founded},
+    governance::{Founded, GovernanceEvent},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
     policy::{Upkeep, WalletCeiling},
     transfer::{AttemptAuthorised, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
-use strongroom_domain_testkit::genesis::{charter_for, policy_for, rule};
+use strongroom_domain_testkit::genesis::{governance_for, policy_for, rule};
 use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -92,9 +92,9 @@ fn running_low() -> State {
         .upkeep
         .insert(NETWORK, Upkeep { account, cap, per_day: Amount::new(10_000), node: None });
     let log = LogId(Uuid::from_u128(9));
-    let charter = charter_for(log, Vec::new(), policy).into();
-    let founded = Founded { charter, signatures: Vec::new() };
-    put(&mut state, Stream::Charter, CharterEvent::from(founded));
+    let governance = governance_for(log, Vec::new(), policy).into();
+    let founded = Founded { governance, signatures: Vec::new() };
+    put(&mut state, Stream::Governance, GovernanceEvent::from(founded));
     state
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, MoveLimits, ProposalId, Refusal, State, WalletId,
     ceiling_of,
-    charter::Role,
+    governance::Role,
     is_being_refilled, is_excess_moving, max_move_cost,
     policy::{RuleEffect, WalletCeiling},
     wallet::{ActiveWallet, Funds, OutPoint, Utxo},
@@ -26,20 +26,20 @@ pub(super) fn is_out_of_range(state: &State, wallet: WalletId, holding: &ActiveW
 
 /// Returns the assets of which a wallet has too much or too little.
 fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> BTreeSet<Asset> {
-    let Ok(charter) = state.charter.in_force() else { return BTreeSet::new() };
+    let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
     // A wallet on our own Lightning node has a ceiling only to limit what the node may get.
     if holding.network.has_own_node() {
         return BTreeSet::new();
     }
     // The wallet may have nothing yet of an asset that has a ceiling.
-    let named = charter.policy.rules.iter().filter_map(|rule| {
+    let named = governance.policy.rules.iter().filter_map(|rule| {
         let RuleEffect::WalletCeiling(ceiling) = &rule.demand else { return None };
         Some(ceiling.asset).filter(|asset| holding.network.holds(*asset))
     });
     let mut assets = holding.funds.assets(holding.network.native_asset());
     assets.extend(named);
     assets.retain(|asset| {
-        charter.policy.ceiling(wallet, (holding.network, holding.tier), *asset).is_some_and(
+        governance.policy.ceiling(wallet, (holding.network, holding.tier), *asset).is_some_and(
             |ceiling| {
                 let is_low = holding.funds.total(*asset) < ceiling.low;
                 holding.funds.free(*asset) > ceiling.max

@@ -12,7 +12,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Bytes, Command, KeyId, SignerId, Stream,
-    charter::Role,
+    governance::Role,
     key::{ActiveKey, KeyScheme, Proven},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     statement,
@@ -82,7 +82,8 @@ impl Proofs {
     /// Lets the key sign its spend proof, and records it.
     async fn try_once(&self, active: &ActiveKey) -> Result<(), Stop> {
         let key = active.plan.key;
-        let log = self.bus.read(|state| state.charter.in_force().map(|charter| charter.log));
+        let log =
+            self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(wait)?;
         let text = statement::spend_proof(log, key, active.epoch, active.proven_as());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {

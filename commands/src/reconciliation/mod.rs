@@ -35,8 +35,8 @@ use strongroom_domain::{
     Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp, Tokens,
     WalletId,
     account::AccountTotals,
-    charter::Role,
     deposit::BlockRef,
+    governance::Role,
     policy::Label,
     proposal::Proposal,
     reconciliation::{DifferenceFound, DifferenceKind, Gap, ReconciledRecord},
@@ -445,7 +445,8 @@ fn confirms(kind: &DifferenceKind, previous: Option<Gap>) -> bool {
 /// Returns the owner of a new difference. An officer or another user stands in if the configured one has left, because
 /// the difference could not be recorded otherwise.
 fn owner(state: &State, configured: PersonId) -> PersonId {
-    let people = state.charter.in_force().into_iter().flat_map(|charter| charter.people.values());
+    let people =
+        state.governance.in_force().into_iter().flat_map(|governance| governance.people.values());
     let best = people
         .max_by_key(|person| (person.id == configured, person.roles.contains(&Role::Officer)));
     best.map_or(configured, |person| person.id)

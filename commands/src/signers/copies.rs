@@ -35,8 +35,8 @@ pub(super) fn sign_head(
     head: Head,
 ) -> Result<SignedHead, String> {
     let (log, name_number, log_key) = bus.read(|state| {
-        let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-        Ok::<_, String>((charter.log, charter.resumptions, charter.log_key.clone()))
+        let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+        Ok::<_, String>((governance.log, governance.resumptions, governance.log_key.clone()))
     })?;
     let signature = head_signer.sign_head(&log_key, &statement::head(log, name_number, head))?;
     Ok(SignedHead { name_number, head, signature })
@@ -49,7 +49,7 @@ pub struct SignerClaim {
     pub signed: SignedHead,
 }
 
-/// The configured signers that the charter enrols. Nothing here appends to the log or changes a signer.
+/// The configured signers that the governance configuration enrols. Nothing here appends to the log or changes a signer.
 pub struct SignerCopies {
     bus: Bus,
     peers: Vec<Peer>,

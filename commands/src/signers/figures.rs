@@ -7,9 +7,8 @@ use std::{
     sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
-    ErrorCode, Refusal, SignerId, Timestamp, TransferId,
-    charter::{NEWEST_EDITION, UnknownEdition},
-    check_trusted,
+    ErrorCode, Refusal, SignerId, Timestamp, TransferId, check_trusted,
+    governance::{NEWEST_EDITION, UnknownEdition},
     protocol::{SessionPurpose, SignerRequest},
 };
 
@@ -70,7 +69,7 @@ impl Signers {
         }
         let figures = self.figures();
         self.0.bus.read(|state| {
-            for (id, enrolment) in &state.charter.in_force()?.signers {
+            for (id, enrolment) in &state.governance.in_force()?.signers {
                 if enrolment.is_offline() || check_trusted(state, [id]).is_err() {
                     continue;
                 }

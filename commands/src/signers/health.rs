@@ -12,7 +12,7 @@ use std::{
 };
 use strongroom_domain::{
     ErrorCode, KeyId, SignerId, Stream,
-    charter::Role,
+    governance::Role,
     protocol::{SignerRequest, SignerResponse},
 };
 
@@ -53,7 +53,7 @@ impl Job for SignerHealth {
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
         match wakeup {
-            Wakeup::Signers | Wakeup::Entry(Stream::Charter | Stream::Signer(_)) => self.items(),
+            Wakeup::Signers | Wakeup::Entry(Stream::Governance | Stream::Signer(_)) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) => vec![],
         }
     }

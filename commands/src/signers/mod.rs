@@ -40,7 +40,7 @@ use strongroom_domain::{
 use strongroom_transport::TlsKey;
 use tokio::{sync::watch, task::JoinSet};
 
-/// The address of a signer. The charter has the key with which it must sign the handshake.
+/// The address of a signer. The governance configuration has the key with which it must sign the handshake.
 pub struct SignerEndpoint {
     pub signer: SignerId,
     /// `host:port`.
@@ -71,7 +71,7 @@ struct Inner {
 }
 
 impl Signers {
-    /// Connects to every configured signer that the charter enrols, now or later. Pushes the log
+    /// Connects to every configured signer that the governance configuration enrols, now or later. Pushes the log
     /// and the checkpoints of `board` to them.
     pub fn start(
         bus: &Bus,
@@ -130,11 +130,11 @@ impl Signers {
         self.0.changed.subscribe()
     }
 
-    /// The configured signers as witnesses, under the names that the charter gives them.
+    /// The configured signers as witnesses, under the names that the governance configuration gives them.
     pub fn witnesses(&self, bus: &Bus) -> Vec<Arc<dyn Witness>> {
         let name = |signer: SignerId| {
             bus.read(|state| {
-                state.charter.in_force().ok().map(|charter| charter.witness_name(signer))
+                state.governance.in_force().ok().map(|governance| governance.witness_name(signer))
             })
         };
         let peers = self.0.peers.values();

@@ -9,7 +9,7 @@ use std::{
 };
 use strongroom_domain::{
     SignerId, State,
-    charter::Role,
+    governance::Role,
     protocol::{SignerRequest, SignerResponse},
     signer::Visited,
 };
@@ -23,10 +23,10 @@ impl Signers {
         self.0.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The signers that the charter enrols without a network.
+    /// The signers that the governance configuration enrols without a network.
     pub(super) fn offline(&self) -> BTreeSet<SignerId> {
         self.0.bus.read(|state| {
-            let signers = state.charter.in_force().map(|charter| &charter.signers);
+            let signers = state.governance.in_force().map(|governance| &governance.signers);
             let signers = signers.into_iter().flatten();
             signers.filter(|(_, signer)| signer.is_offline()).map(|(id, _)| *id).collect()
         })
@@ -39,8 +39,8 @@ impl Signers {
         order: &SignerRequest,
     ) -> Option<Result<SignerResponse, SignerCallError>> {
         let (number, reply) = self.0.bus.read(|state| {
-            let charter = state.charter.in_force().ok();
-            charter.filter(|charter| charter.is_offline(signer))?;
+            let governance = state.governance.in_force().ok();
+            governance.filter(|governance| governance.is_offline(signer))?;
             let visit = last_visit(state, signer);
             let reply = visit.and_then(|visit| visit.answer(order)).cloned();
             Some((visit.map_or(0, |visit| visit.number), reply))

@@ -1,4 +1,4 @@
-//! What the server knows of one signer, and how it connects to it. The charter must name the
+//! What the server knows of one signer, and how it connects to it. The governance configuration must name the
 //! signer's identity key.
 
 use super::{SignerCallError, SignerEndpoint, link::Link, programs::HeardProgram};
@@ -177,13 +177,13 @@ impl Peer {
         }
     }
 
-    /// Returns the identity key under which the charter enrols this signer.
+    /// Returns the identity key under which the governance configuration enrols this signer.
     pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], String> {
-        let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-        let enrolment = charter.signers.get(&self.signer);
-        let enrolment = enrolment.ok_or("the charter does not enrol it")?;
+        let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+        let enrolment = governance.signers.get(&self.signer);
+        let enrolment = enrolment.ok_or("the governance configuration does not enrol it")?;
         if enrolment.is_offline() {
-            return Err("the charter enrols it as an offline signer".to_owned());
+            return Err("the governance configuration enrols it as an offline signer".to_owned());
         }
         enrolment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
     }

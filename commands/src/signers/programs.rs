@@ -7,9 +7,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Digest, SignerId, State,
-    charter::Role,
-    check_programs,
+    Command, Digest, SignerId, State, check_programs,
+    governance::Role,
     signer::{ProgramReport, Reachability},
 };
 
@@ -50,18 +49,18 @@ impl Signers {
     /// Returns the signers that get no new work because of their program, and why.
     pub(super) fn not_admitted(&self) -> BTreeMap<SignerId, String> {
         self.0.bus.read(|state| {
-            let Ok(charter) = state.charter.in_force() else { return BTreeMap::new() };
+            let Ok(governance) = state.governance.in_force() else { return BTreeMap::new() };
             let reason = |id: &SignerId| {
                 // A signer that is catching up, or whose clock is wrong, may run something else than the log says.
                 let heard = self.0.peers.get(id).and_then(|peer| peer.heard_program().program);
-                match heard.filter(|program| !charter.admits(*program)) {
+                match heard.filter(|program| !governance.admits(*program)) {
                     Some(program) => Some(format!(
                         "signer {id} runs the program with SHA-256 {program}, which is not admitted"
                     )),
                     None => check_programs(state, [id]).err().map(|refusal| refusal.reason),
                 }
             };
-            charter.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()
+            governance.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()
         })
     }
 

@@ -253,7 +253,7 @@ impl Conversation<'_> {
                 |next: &mut Arc<CosignedCheckpoint>| next.head.size <= head.position.get();
             while let Some(checkpoint) = self.unsent.pop_front_if(is_read) {
                 if !self.send_checkpoint(&checkpoint).await? && self.last == 0 {
-                    // This checkpoint is from before the session, and the charter names other witnesses now. The
+                    // This checkpoint is from before the session, and the governance configuration names other witnesses now. The
                     // signer would refuse the other old checkpoints, too.
                     self.unsent.clear();
                 }

@@ -10,10 +10,11 @@ use strongroom_chains::Estimate;
 use strongroom_domain::{
     AddressPath, AssetAmounts, ErrorCode, Intent, State, Timestamp, Txid,
     audit::check_member,
-    charter::Role,
     check_allowance,
     deposit::BlockRef,
-    earlier_allowance, granted_call,
+    earlier_allowance,
+    governance::Role,
+    granted_call,
     transfer::{Attempts, Transfer, TransferRequest},
 };
 use strongroom_rpc::TransactionStatus;
@@ -21,9 +22,9 @@ use strongroom_rpc::TransactionStatus;
 /// Returns whether a call needs an allowance that nobody has requested yet. No node can try such a call.
 pub(super) fn lacks_grant(state: &State, intent: &Intent) -> bool {
     let needs_allowance = state
-        .charter
+        .governance
         .in_force()
-        .is_ok_and(|charter| intent.allowance_token(&charter.policy.tokens).is_some());
+        .is_ok_and(|governance| intent.allowance_token(&governance.policy.tokens).is_some());
     needs_allowance && !state.allowances.contains_key(&intent.transfer)
 }
 
@@ -47,7 +48,7 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
         let has_ended = state.transfers.get(&call).is_none_or(Transfer::is_over);
         return has_ended.then(|| "its call has ended".to_owned());
     }
-    request.intent.allowance_token(&state.charter.in_force().ok()?.policy.tokens)?;
+    request.intent.allowance_token(&state.governance.in_force().ok()?.policy.tokens)?;
     let allowance = state.allowances.get(&request.intent.transfer);
     if let Some(allowance) = allowance {
         let grant = state.transfers.get(&allowance.grant);

@@ -34,9 +34,8 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, Network, Refusal, SignerId, Spends, State, TransferId,
-    charter::Role,
-    check_frozen,
+    Bytes, Command, ErrorCode, Network, Refusal, SignerId, Spends, State, TransferId, check_frozen,
+    governance::Role,
     key::{ActiveKey, KeyScheme},
     policy::Label,
     transfer::{AttemptAuthorised, Attempts, PartiallySigned, Transfer, TransferRequest},

@@ -122,7 +122,7 @@ fn with_highest_cap(
     maker: PersonId,
     now: Timestamp,
 ) -> Option<TransferRequest> {
-    let policy = &state.charter.in_force().ok()?.policy;
+    let policy = &state.governance.in_force().ok()?.policy;
     let client = state.accounts.get(&intent.account)?.active().ok()?.client;
     let decision = judge(state, policy, intent, (maker, client, now, None)).ok()?;
     let applies =

@@ -142,9 +142,9 @@ impl Transfers {
         if let Ok(SignerResponse::Abstained { signature }) = &reply {
             let abstention = Abstention { signer, signature: signature.clone() };
             let is_valid = self.bus.read(|state| {
-                state.charter.in_force().is_ok_and(|charter| {
-                    let text = statement::abstention(charter.log, transfer, signer);
-                    let enrolled = charter.signers.get(&signer);
+                state.governance.in_force().is_ok_and(|governance| {
+                    let text = statement::abstention(governance.log, transfer, signer);
+                    let enrolled = governance.signers.get(&signer);
                     enrolled.is_some_and(|enrolled| {
                         statement::verify(&enrolled.identity_key, &text, signature)
                     })

@@ -56,12 +56,11 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId,
-    charter::Role,
-    check_request_frozen,
+    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId, check_request_frozen,
     clearance::{Clearance, ScreeningSubject},
     clearance_status,
     deposit::BlockRef,
+    governance::Role,
     observation::ChainFact,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
 };
@@ -130,7 +129,7 @@ impl Job for Transfers {
             Wakeup::Entry(Stream::Transfer(id)) => vec![id],
             // A freeze was lifted, a key or signer was released, or the policy has changed.
             Wakeup::Entry(
-                Stream::Freezes | Stream::Key(_) | Stream::Signer(_) | Stream::Charter,
+                Stream::Freezes | Stream::Key(_) | Stream::Signer(_) | Stream::Governance,
             ) => self.items(),
             Wakeup::Entry(Stream::Clearance(id)) => {
                 self.bus.read(|state| match state.clearances.get(&id).and_then(Clearance::about) {

@@ -21,7 +21,7 @@ use std::{
 use strongroom_chains::{Estimate, Payer, PlanError, PlannedTx, TxParams, key_address, planner};
 use strongroom_domain::{
     Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
-    charter::Role,
+    governance::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{Abstention, AttemptAuthorised, TransferRequest},
     wallet::AddressDerived,

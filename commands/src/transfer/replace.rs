@@ -16,7 +16,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
-    charter::Role,
+    governance::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };

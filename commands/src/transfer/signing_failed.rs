@@ -12,7 +12,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Actor, Command, ErrorCode, KeyId, Refusal, SignerId, TransferId,
-    charter::Role,
+    governance::Role,
     key::Quarantined,
     protocol::SignerResponse,
     transfer::{AttemptAuthorised, AttemptRefused, Attempts, ReturnAuthorised, ReturnPurpose},
@@ -59,7 +59,7 @@ pub fn signer_failure(signer: SignerId, reply: SignerResponse) -> SignerFailure 
     }
 }
 
-/// The refusal concerns the log, its charter or its checkpoints, and not this transfer.
+/// The refusal concerns the log, its governance configuration or its checkpoints, and not this transfer.
 const fn is_about_the_log(rule: ErrorCode) -> bool {
     matches!(
         rule,

@@ -7,7 +7,7 @@ use crate::worker::{Next, StepError};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{
     Command, TransferId,
-    charter::Role,
+    governance::Role,
     transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
 };
 use strongroom_rpc::{

@@ -12,8 +12,8 @@ use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
     Amount, Command, Refusal, TransferId, WalletId,
-    charter::Role,
     deposit::BlockRef,
+    governance::Role,
     transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Utxo,
 };
@@ -226,7 +226,7 @@ impl Transfers {
             return Ok(OnChain::InMempool { tip: tip.height });
         }
         let depths = self.bus.read(|state| {
-            let policy = &state.charter.in_force().ok()?.policy;
+            let policy = &state.governance.in_force().ok()?.policy;
             Some((policy.confirmations.get(&network).copied()?, policy.settled_after(network)))
         });
         let Some((required, settled)) = depths else {

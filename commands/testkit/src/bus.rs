@@ -7,8 +7,8 @@ use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignatureKind, SignerId,
     Timestamp, TransferId, WalletId,
-    charter::{Enrolment, Role},
     deposit::DepositSeen,
+    governance::{Enrolment, Role},
     key::{CeremonyPlan, KeyScheme, Protocol},
     next_path,
     policy::Policy,
@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     builders,
     commands::txid,
-    genesis::{charter_for, genesis_command},
+    genesis::{genesis_command, governance_for},
     names::{ANN, BEN, CAT, DAN, MAKER, OLA},
 };
 use uuid::Uuid;
@@ -51,13 +51,13 @@ pub trait BusExt {
 
     /// Appends a genesis entry with a new log ID. It has only the two approvers, and no security officer.
     async fn initialize_with(&self, signers: Vec<Enrolment>, policy: Policy) {
-        let mut charter = charter_for(LogId(Uuid::now_v7()), signers, policy);
-        charter.people.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
+        let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
+        governance.people.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
         // The quorum needs both approvers, so neither may be an initiator.
-        for user in charter.people.iter_mut().filter(|user| user.id != MAKER) {
+        for user in governance.people.iter_mut().filter(|user| user.id != MAKER) {
             user.roles.remove(&Role::Initiator);
         }
-        self.run(genesis_command(charter)).await;
+        self.run(genesis_command(governance)).await;
     }
 
     /// The ID in the genesis entry.
@@ -93,7 +93,8 @@ pub trait BusExt {
 
     /// Proposes, approves and enacts the next version of the policy.
     async fn change_policy(&self, change: impl FnOnce(&mut Policy)) {
-        let mut policy = self.bus().read(|state| state.charter.in_force().unwrap().policy.clone());
+        let mut policy =
+            self.bus().read(|state| state.governance.in_force().unwrap().policy.clone());
         policy.version += 1;
         change(&mut policy);
         let proposal = self.propose_and_approve(Subject::PolicyChange(policy)).await;
@@ -203,7 +204,7 @@ pub trait BusExt {
         let deposit = DepositId::derive(network, &seen.place);
         let confirmations = self
             .bus()
-            .read(|state| state.charter.in_force().unwrap().policy.confirmations[&network]);
+            .read(|state| state.governance.in_force().unwrap().policy.confirmations[&network]);
         self.run(Command::SeeDeposit { deposit, seen }).await;
         self.run(Command::CreditDeposit { deposit, confirmations }).await;
         deposit

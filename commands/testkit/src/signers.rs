@@ -12,7 +12,7 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     Bytes, SignerId,
-    charter::Enrolment,
+    governance::Enrolment,
     key::{KeyScheme, Protocol},
 };
 use strongroom_domain_testkit::{genesis::simulated_signer, names::signer};

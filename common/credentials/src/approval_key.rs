@@ -20,7 +20,7 @@ pub struct ApprovalKey(SigningKey);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublicKey {
-    /// Ed25519 (RFC 8032), in hex. The charter contains it.
+    /// Ed25519 (RFC 8032), in hex. The governance configuration contains it.
     pub public_key: Bytes,
 }
 

@@ -1,7 +1,7 @@
 //! The random secrets of sessions, tokens and invitations, with 256 bits. The server stores only their hashes, so nobody
 //! can sign in with what the server has stored.
 //!
-//! The charter has one hash for a person's invitation, but custody server and compliance server accept different secrets.
+//! The governance configuration has one hash for a person's invitation, but custody server and compliance server accept different secrets.
 //! So whoever has stolen one of them can't sign in at the other with what people showed it.
 
 use rand::{RngCore as _, rngs::OsRng};
@@ -77,7 +77,7 @@ impl Invitation {
         Some(Self { secret: SecretId::read(secret)?, other: other.parse().ok()? })
     }
 
-    /// The hash in the charter: SHA-256 of a prefix and the hashes of both secrets. It is another one if the invitation
+    /// The hash in the governance configuration: SHA-256 of a prefix and the hashes of both secrets. It is another one if the invitation
     /// is to the other program.
     pub fn hash(&self, program: ServiceKind) -> Digest {
         let own = self.secret.hash();

@@ -89,7 +89,7 @@ pub fn explain_handshake(error: io::Error) -> io::Error {
              same release on both sides ({error})"
         )),
         Some(Error::InvalidCertificate(_)) => io::Error::other(format!(
-            "the other side doesn't have the key that the charter or the pin names ({error})"
+            "the other side doesn't have the key that the governance configuration or the pin names ({error})"
         )),
         _ => error,
     }

@@ -9,7 +9,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Digest, Timestamp, charter::Role};
+use strongroom_domain::{Digest, Timestamp, governance::Role};
 use strongroom_service::state::ServerState;
 use strongroom_worker::{self as worker, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
 use tokio::time::Instant;

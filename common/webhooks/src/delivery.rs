@@ -13,7 +13,7 @@ use std::{
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use reqwest::{StatusCode, header::RETRY_AFTER};
-use strongroom_domain::{Timestamp, charter::Role};
+use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
 use strongroom_worker::{Job, Next, StepError, Wait, WorkerHandle, after};
 

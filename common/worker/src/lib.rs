@@ -74,7 +74,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use strongroom_domain::{Network, Refusal, Stream, Timestamp, charter::Role};
+use strongroom_domain::{Network, Refusal, Stream, Timestamp, governance::Role};
 use strongroom_rpc::NodeError;
 use strongroom_store::ReadError;
 use tokio::{

@@ -69,7 +69,7 @@ export async function word(challenge, allKeys) {
   return { key: used.key, evidence: { assertion } };
 }
 
-/// Makes a passkey to approve with, as the charter has it. It is none to sign in with: a user id of
+/// Makes a passkey to approve with, as the governance configuration has it. It is none to sign in with: a user id of
 /// its own keeps it from taking the other's place on the device.
 export async function makeApprovalKey(name, existing) {
   const made = await navigator.credentials.create({
@@ -98,7 +98,7 @@ export async function makeApprovalKey(name, existing) {
   };
 }
 
-/// Makes the invitations to the custody server and to the compliance server, and the hash that the charter has for both.
+/// Makes the invitations to the custody server and to the compliance server, and the hash that the governance configuration has for both.
 /// `common/credentials/src/secret_id.rs` reads them.
 export async function makeInvitation() {
   const utf8 = (text) => new TextEncoder().encode(text);

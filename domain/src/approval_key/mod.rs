@@ -11,7 +11,7 @@ use crate::{Bytes, ErrorCode, Refusal, statement};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
-/// A public key that the charter enrols for a person. The private key can be in a file, in a
+/// A public key that the governance configuration enrols for a person. The private key can be in a file, in a
 /// PKCS#11 token or in an authenticator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -62,7 +62,7 @@ pub enum VoteEvidence {
 }
 
 impl ApprovalKey {
-    /// Returns the public key. It identifies the approval key, because no two in a charter have the same.
+    /// Returns the public key. It identifies the approval key, because no two in a governance configuration have the same.
     pub const fn public(&self) -> &Bytes {
         match self {
             Self::Ed25519 { key } | Self::P256 { key } | Self::WebAuthn { key, .. } => key,

@@ -53,7 +53,8 @@ pub fn decide_entry(
         return ErrorCode::SignerClock.refuse(reason);
     }
     if (state.head.position == Position::START) != matches!(command, Command::Found(_)) {
-        return ErrorCode::CharterState.refuse("a log begins with its charter, and has only one");
+        return ErrorCode::GovernanceState
+            .refuse("a log begins with its genesis entry, and has only one");
     }
     let events = decide(state, command.clone(), time)?;
     if !events.is_empty() {

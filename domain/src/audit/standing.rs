@@ -355,10 +355,10 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
 /// key that they signed with. Their signatures were verified when their answers were read, and one
 /// over several proposals once for all of them.
 fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let maker = answers.opened.maker;
     let counts = |approval: &&Approved| {
-        approval.approver != maker && charter.counts(approval.approver, &approval.key)
+        approval.approver != maker && governance.counts(approval.approver, &approval.key)
     };
     let counted: BTreeSet<_> =
         answers.approvals.values().filter(counts).map(|approval| approval.approver).collect();

@@ -5,8 +5,8 @@
 use crate::{
     Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network,
     PersonId, ProposalId, Refusal, TextError, Timestamp, TransferId,
-    charter::ServiceAccountSignature,
     event::events,
+    governance::ServiceAccountSignature,
     id::derived,
     policy::{Label, LabelError},
     text::{as_text, named_enum},

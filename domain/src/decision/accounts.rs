@@ -4,7 +4,7 @@ use super::DecisionResult;
 use crate::{
     AccountId, Asset, ClientId, ErrorCode, Intent, PersonId, Refusal, State,
     account::{self, NameRequested},
-    charter::Role,
+    governance::Role,
 };
 
 /// The most accounts of a client, because signers keep them all in memory.
@@ -17,7 +17,7 @@ pub(super) fn open_account(
     asset: Asset,
     initiator: PersonId,
 ) -> DecisionResult {
-    state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
+    state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     open(state, id, client, asset)
 }
 
@@ -64,7 +64,7 @@ pub(super) fn request_name(
     id: AccountId,
     requested: NameRequested,
 ) -> DecisionResult {
-    state.charter.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
+    state.governance.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
     state.decide_account(id, account::Command::RequestName(requested))
 }
 

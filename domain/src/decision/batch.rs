@@ -8,7 +8,7 @@ use super::{DecisionResult, Events, decide_on, freeze, holds, payment, signers};
 use crate::{
     AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Refusal, State,
     Stream, Timestamp, TransferId, cancellation,
-    charter::SignerConnectivity,
+    governance::SignerConnectivity,
     key::KeyScheme,
     order,
     transfer::{
@@ -31,14 +31,14 @@ fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
 
 /// Returns the request of an approved transfer if it is simple enough for a batch. All others are paid alone.
 pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest, Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let transfer = state.transfer(id);
     let Transfer::Approved(request) = transfer else { return transfer.not_now() };
     let intent = &request.intent;
     let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
     let is_offline = |id| {
-        charter.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
+        governance.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
     };
     let reason = if !holding.network.funds().has_utxos() {
         "its network has no UTXOs"

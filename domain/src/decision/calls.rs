@@ -14,10 +14,10 @@ use crate::{
 /// Checks the request of a call. Payments pass.
 pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     call.check(intent)?;
     check_caller(state, intent)?;
-    if intent.allowance_token(&charter.policy.tokens).is_some() {
+    if intent.allowance_token(&governance.policy.tokens).is_some() {
         upkeep(state, intent.network).map_err(|Refusal { reason, .. }| {
             Refusal::new(
                 ErrorCode::CallInvalid,

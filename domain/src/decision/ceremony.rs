@@ -23,15 +23,15 @@ pub(super) fn request(
     expires_at: Timestamp,
     now: Timestamp,
 ) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let plan = request.plan.clone();
     let new_proposal = NewProposal { id: request.proposal, maker, expires_at };
     let cosigners = request.cosigners.clone();
     signers::check_enrolled(state, &plan.participants)?;
     check_trusted(state, &plan.participants)?;
     check_programs(state, &plan.participants)?;
-    tiers::check_participants(charter, plan.protocol, &plan.participants)?;
-    tiers::check_witnesses(charter, &plan, cosigners.len())?;
+    tiers::check_participants(governance, plan.protocol, &plan.participants)?;
+    tiers::check_witnesses(governance, &plan, cosigners.len())?;
     let requested = state.decide_key(plan.key, key::Command::Request { request, maker })?;
     check_derived_keys(state, &plan)?;
     // The quorum approves the cosigners' keys too, so its approval holds for no others.
@@ -65,11 +65,11 @@ pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished)
     state.decide_key(id, key::Command::PublishRound(published))
 }
 
-/// Checks that a signer confirmed the key with the identity key that the charter lists.
+/// Checks that a signer confirmed the key with the identity key that the governance configuration lists.
 fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let Confirmed { signer, public_key, public_package, signature } = confirmed;
-    let text = statement::confirmation(charter.log, id, *signer, public_key, public_package);
+    let text = statement::confirmation(governance.log, id, *signer, public_key, public_package);
     let key = state.key(id);
     let Some(plan) = key.plan() else { return key.not_now() };
     if !plan.protocol.is_public_key(public_key)
@@ -107,6 +107,6 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
 
 /// Lets one officer quarantine a key at once.
 pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
-    state.charter.in_force()?.require_role(halted.person, crate::charter::Role::Officer)?;
+    state.governance.in_force()?.require_role(halted.person, crate::governance::Role::Officer)?;
     state.decide_key(id, key::Command::Halt(halted))
 }

@@ -67,7 +67,7 @@ impl ClearanceStatus {
 
 /// Records an answer of the compliance server.
 pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &answered.author else {
         return ErrorCode::ClearanceInvalid.refuse("compliance officers answer through a proposal");
     };
@@ -81,7 +81,7 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decis
         return ErrorCode::ClearanceInvalid.refuse("it would count for no time");
     }
     check_time(signed.at, now, ErrorCode::ClearanceInvalid)?;
-    charter.check_compliance(signed, &statement::clearance(state, charter.log, &answered))?;
+    governance.check_compliance(signed, &statement::clearance(state, governance.log, &answered))?;
     check_open(state, &answered.about)?;
     check_proof(state, &answered, signed.at)?;
     record(state, answered)
@@ -114,9 +114,9 @@ fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(),
 /// Records what the compliance server read of a list. The destinations on it can't be paid from then
 /// on.
 pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
-    charter.check_compliance(&read.signed, &statement::list_read(charter.log, &read))?;
+    governance.check_compliance(&read.signed, &statement::list_read(governance.log, &read))?;
     decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
@@ -126,10 +126,10 @@ pub(super) fn record_subject(
     command: subjects::Command,
     now: Timestamp,
 ) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
-    charter.check_compliance(signed, &statement::personal_data(charter.log, &command))?;
+    governance.check_compliance(signed, &statement::personal_data(governance.log, &command))?;
     decide_on(Stream::Subjects, &state.subjects, command)
 }
 
@@ -163,8 +163,8 @@ pub fn newest_answer<'a>(
     check: &ScreeningCheck,
 ) -> Option<&'a NewestAnswer> {
     let newest = state.clearances.get(&about.id())?.newest(check)?;
-    let charter = state.charter.in_force().ok()?;
-    let counts = newest.machine.is_none_or(|id| charter.compliance_server(id).is_some());
+    let governance = state.governance.in_force().ok()?;
+    let counts = newest.machine.is_none_or(|id| governance.compliance_server(id).is_some());
     counts.then_some(newest)
 }
 
@@ -488,8 +488,8 @@ pub(crate) fn quorums(
         let seen = state.deposit(*id).seen();
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;
         if is_listed == Some(true) {
-            let charter = state.charter.in_force()?;
-            return Ok(charter.quorums(&charter.quorums.release));
+            let governance = state.governance.in_force()?;
+            return Ok(governance.quorums(&governance.quorums.release));
         }
     }
     if let ScreeningSubject::Transfer(id) = about

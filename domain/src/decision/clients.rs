@@ -5,8 +5,8 @@
 use super::{DecisionResult, decide_on, facts::check_time};
 use crate::{
     ClientId, ErrorCode, Refusal, State, Stream, Timestamp,
-    charter::Role,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
+    governance::Role,
     policy::{ClientRules, Label, Policy},
     statement,
 };
@@ -40,13 +40,13 @@ pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Re
 /// Sets a status that needs no quorum.
 pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) -> DecisionResult {
     check_class(state, &status_set.status)?;
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     match &status_set.author {
         ClientStatusAuthor::Officers { .. } => {
             return refuse("several officers decide through a proposal");
         }
         ClientStatusAuthor::Officer(officer) => {
-            charter.may(*officer, &[Role::Compliance])?;
+            governance.may(*officer, &[Role::Compliance])?;
             if !is_stricter(state, &status_set) {
                 return refuse(
                     "one officer can only lower an active client's class, or bring the review \
@@ -56,12 +56,12 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
         }
         ClientStatusAuthor::Server(signed) => {
             check_time(signed.at, now, ErrorCode::ClientStatus)?;
-            charter
-                .check_compliance(signed, &statement::client_status(charter.log, &status_set))?;
+            governance
+                .check_compliance(signed, &statement::client_status(governance.log, &status_set))?;
             let current = state.clients.status(status_set.client);
             // The compliance server repeats what it doesn't know to be in the log.
             let is_new = current.is_none_or(|current| *current == status_set.status);
-            if !is_new || !may_admit(&charter.policy, &status_set.status, signed.at) {
+            if !is_new || !may_admit(&governance.policy, &status_set.status, signed.at) {
                 return refuse("the compliance server can only give a new client the lowest class");
             }
         }
@@ -71,12 +71,12 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
 
 /// Whether the client is active, and gets no higher class and no later review.
 fn is_stricter(state: &State, status_set: &ClientStatusSet) -> bool {
-    let Ok(charter) = state.charter.in_force() else { return false };
+    let Ok(governance) = state.governance.in_force() else { return false };
     let (
         Some(rules),
         Some(ClientStatus::Active { class, review_by }),
         ClientStatus::Active { class: next_class, review_by: next_review_by },
-    ) = (rules(&charter.policy), state.clients.status(status_set.client), &status_set.status)
+    ) = (rules(&governance.policy), state.clients.status(status_set.client), &status_set.status)
     else {
         return false;
     };

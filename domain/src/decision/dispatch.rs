@@ -2,7 +2,7 @@
 
 use crate::{
     AccountId, Aggregate, DepositId, Event, KeyId, ProposalId, Refusal, SignerId, State, Stream,
-    TransferId, WalletId, account, charter, deposit, key, proposal, signer, transfer, wallet,
+    TransferId, WalletId, account, deposit, governance, key, proposal, signer, transfer, wallet,
 };
 
 /// The events of a decision. They are recorded together or not at all.
@@ -46,8 +46,8 @@ pub(crate) fn decide_on<A: Aggregate>(
 }
 
 impl State {
-    pub(crate) fn decide_charter(&self, command: charter::Command) -> DecisionResult {
-        decide_on(Stream::Charter, &self.charter, command)
+    pub(crate) fn decide_governance(&self, command: governance::Command) -> DecisionResult {
+        decide_on(Stream::Governance, &self.governance, command)
     }
 
     pub(crate) fn decide_account(

@@ -21,8 +21,8 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: ErrorCode) -> Resu
 }
 
 pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionResult {
-    let charter = state.charter.in_force()?;
-    let Some(source) = &charter.policy.prices else {
+    let governance = state.governance.in_force()?;
+    let Some(source) = &governance.policy.prices else {
         return ErrorCode::PriceInvalid.refuse("the policy names no source of prices");
     };
     if quoted.currency != source.currency {

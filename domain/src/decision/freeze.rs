@@ -3,14 +3,14 @@
 use super::{DecisionResult, decide_on};
 use crate::{
     ClientId, ErrorCode, Intent, Refusal, State, Stream,
-    charter::Role,
     freeze::{self, FreezeScope},
+    governance::Role,
     transfer::{ReturnPurpose, TransferRequest},
 };
 use uuid::Uuid;
 
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
-    state.charter.in_force()?.require_role(set.person, Role::Officer)?;
+    state.governance.in_force()?.require_role(set.person, Role::Officer)?;
     check_scope(state, &set.scope)?;
     decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
 }

@@ -46,14 +46,15 @@ pub(super) fn back_up(
     backed_up: BackedUp,
     now: Timestamp,
 ) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let signer = backed_up.signer;
-    let text = statement::backup(charter.log, id, &backed_up);
+    let text = statement::backup(governance.log, id, &backed_up);
     check_report(state, signer, &text, &backed_up.signature)?;
     check_time(backed_up.taken_at, now)?;
-    let stranger = backed_up.officers.iter().find(|id| !charter.people.contains_key(id));
+    let stranger = backed_up.officers.iter().find(|id| !governance.people.contains_key(id));
     if let Some(stranger) = stranger {
-        return ErrorCode::KeyBackup.refuse(format!("person {stranger} is not in the charter"));
+        return ErrorCode::KeyBackup
+            .refuse(format!("person {stranger} is not in the governance configuration"));
     }
     state.decide_key(id, key::Command::BackUp(backed_up))
 }
@@ -64,9 +65,9 @@ pub(super) fn drill(
     drilled: RecoveryDrilled,
     now: Timestamp,
 ) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let signer = drilled.signer;
-    let text = statement::drill(charter.log, id, &drilled);
+    let text = statement::drill(governance.log, id, &drilled);
     check_report(state, signer, &text, &drilled.signature)?;
     check_time(drilled.taken_at, now)?;
     state.decide_key(id, key::Command::Drill(drilled))

@@ -52,13 +52,13 @@ pub fn restoring_change(
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
 }
 
-/// Checks that all new holders are in the charter, and that nobody has quarantined them.
+/// Checks that all new holders are in the governance configuration, and that nobody has quarantined them.
 fn check_holders(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let after = change.holders_after(active)?;
     signers::check_enrolled(state, after.values())?;
-    tiers::check_participants(charter, active.plan.protocol, after.values())?;
+    tiers::check_participants(governance, active.plan.protocol, after.values())?;
     signers::check_trusted(state, after.values())
 }
 
@@ -133,12 +133,18 @@ pub(super) fn retry(
     state.decide_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }
 
-/// Checks that a holder confirmed its share with the identity key that the charter lists.
+/// Checks that a holder confirmed its share with the identity key that the governance configuration lists.
 fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let EpochConfirmed { signer, epoch, public_key, public_package, signature } = confirmed;
-    let text =
-        statement::epoch_confirmation(charter.log, id, *epoch, *signer, public_key, public_package);
+    let text = statement::epoch_confirmation(
+        governance.log,
+        id,
+        *epoch,
+        *signer,
+        public_key,
+        public_package,
+    );
     if signers::has_signed(state, *signer, &text, signature)? {
         return Ok(());
     }

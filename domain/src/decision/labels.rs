@@ -4,7 +4,7 @@
 use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, PersonId, Refusal, State, Stream,
-    charter::Role,
+    governance::Role,
     labels::{LabelChanged, LabelTarget},
     policy::Label,
 };
@@ -16,7 +16,7 @@ pub(super) fn change(
     label: Label,
     initiator: PersonId,
 ) -> DecisionResult {
-    state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
+    state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     record(state, LabelChanged { labelled, label, proposal: None })
 }
 
@@ -70,7 +70,7 @@ fn is_in_use(state: &State, labelled: LabelTarget) -> bool {
             state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none())
         }
         LabelTarget::Signer(id) => {
-            state.charter.in_force().is_ok_and(|charter| charter.signers.contains_key(&id))
+            state.governance.in_force().is_ok_and(|governance| governance.signers.contains_key(&id))
         }
         LabelTarget::Client(_) | LabelTarget::Account(_) => true,
     }

@@ -64,7 +64,7 @@ pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_l
 pub use wallets::next_path;
 
 use crate::{
-    Command, ErrorCode, Event, PersonId, Refusal, State, Stream, Timestamp, charter,
+    Command, ErrorCode, Event, PersonId, Refusal, State, Stream, Timestamp, governance,
     key::{self, KeyRequest},
     order, signer,
     statement::{Answer, SignedAnswer},
@@ -83,7 +83,7 @@ pub fn decide(
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
     let events = batch::with_members(state, events_of(state, command, now)?)?.0;
-    crate::charter::check_edition_is_known(&events)?;
+    crate::governance::check_edition_is_known(&events)?;
     Ok(events)
 }
 
@@ -123,7 +123,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::Found(founded) => found_log(state, founded),
         // The certificate must directly follow the entry from which the quorum lets the log go on.
         C::ResumeLog(certificate) => {
-            state.decide_charter(charter::Command::Resume { certificate, head: state.head })
+            state.decide_governance(governance::Command::Resume { certificate, head: state.head })
         }
         C::Propose { proposal, subject, maker, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker, expires_at };
@@ -131,8 +131,12 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
         C::VetoProposal { proposal, person } => policy_change::veto(state, proposal, person),
-        C::TightenPolicy { policy, person } => state
-            .decide_charter(charter::Command::Tighten(charter::PolicyTightened { person, policy })),
+        C::TightenPolicy { policy, person } => {
+            state.decide_governance(governance::Command::Tighten(governance::PolicyTightened {
+                person,
+                policy,
+            }))
+        }
         C::RequestKey { proposal, plan, cosigners, maker, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };
             ceremony::request(state, request, maker, expires_at, now)
@@ -273,10 +277,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
     }
 }
 
-/// Enrols every signer that the charter names.
-fn found_log(state: &State, founded: charter::Founded) -> DecisionResult {
-    let signers = founded.charter.signers.clone();
-    let charter_events = state.decide_charter(charter::Command::Found(founded))?;
+/// Enrols every signer that the governance configuration names.
+fn found_log(state: &State, founded: governance::Founded) -> DecisionResult {
+    let signers = founded.governance.signers.clone();
+    let governance_events = state.decide_governance(governance::Command::Found(founded))?;
     let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
-    Ok(charter_events.and(enrolled.collect::<DecisionResult>()?))
+    Ok(governance_events.and(enrolled.collect::<DecisionResult>()?))
 }

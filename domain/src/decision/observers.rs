@@ -6,8 +6,8 @@ use super::{DecisionResult, Events, clearance::arrived_deposit, deposits, facts:
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, PersonId, Refusal, State,
     Stream, Timestamp, WalletId,
-    charter::Role,
     deposit::{Deposit, DepositSeen},
+    governance::Role,
     observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},
     reconciliation::{DifferenceKind, Gap, ReconciliationEvent},
     statement,
@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> DecisionResult {
     let Observation { facts, signed } = observation;
     let invalid = |reason: String| Refusal::new(ErrorCode::ObservationInvalid, reason);
-    let charter = state.charter.in_force()?;
-    let machine = charter.machines.get(&signed.machine);
+    let governance = state.governance.in_force()?;
+    let machine = governance.machines.get(&signed.machine);
     let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
         let reason = format!("{} is not a machine with the role observer", signed.machine);
         return ErrorCode::RoleMissing.refuse(reason);
@@ -36,7 +36,7 @@ pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) 
         let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
         contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
     }
-    let text = statement::observation(charter.log, signed, &contents);
+    let text = statement::observation(governance.log, signed, &contents);
     if !statement::verify(&observer.key, &text, &signed.signature) {
         return Err(invalid("the observer did not sign what the log says now".to_owned()));
     }

@@ -229,7 +229,7 @@ fn check_abstentions(
     attempts: &Attempts,
     abstentions: &[Abstention],
 ) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let key = state.key(attempts.current.key).existing()?;
     if !key.cosigners.is_empty() {
         let reason = "outside cosigners can't abstain: cancel the transfer instead";
@@ -238,8 +238,8 @@ fn check_abstentions(
     let transfer = attempts.request.intent.transfer;
     let mut missing = attempts.named.clone();
     for Abstention { signer, signature } in abstentions {
-        let text = statement::abstention(charter.log, transfer, *signer);
-        let enrolled = charter.signers.get(signer);
+        let text = statement::abstention(governance.log, transfer, *signer);
+        let enrolled = governance.signers.get(signer);
         let is_valid = enrolled
             .is_some_and(|enrolment| statement::verify(&enrolment.identity_key, &text, signature));
         if !is_valid || !missing.remove(signer) {
@@ -296,7 +296,7 @@ pub(super) fn end(
 
 /// Lets one officer stop a transfer. Once signers may have heard of it, only [`fail`] can end it.
 pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
-    state.charter.in_force()?.require_role(stopped.person, crate::charter::Role::Officer)?;
+    state.governance.in_force()?.require_role(stopped.person, crate::governance::Role::Officer)?;
     let reason = format!("an officer stopped it: {}", stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }

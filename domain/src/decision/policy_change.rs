@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     ErrorCode, PersonId, ProposalId, Refusal, State, Timestamp,
-    charter::{self, PolicyChanged, Role},
+    governance::{self, PolicyChanged, Role},
     policy::Policy,
     proposal::{self, Answers, Subject},
 };
@@ -34,22 +34,24 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
         return ErrorCode::PolicyDelay
             .refuse(format!("any officer can veto it until {in_force_at}"));
     }
-    if policy.version <= state.charter.in_force()?.policy.version {
+    if policy.version <= state.governance.in_force()?.policy.version {
         return void(state, id, "another policy came into force first");
     }
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
-    match state.decide_charter(charter::Command::EnactPolicy(changed)) {
+    match state.decide_governance(governance::Command::EnactPolicy(changed)) {
         Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfil)?)),
-        // The refusal's text stays out of the log, because then no message of the charter's checks could ever change.
-        Err(_) => {
-            void(state, id, "it doesn't fit the charter any more: propose it again to see why")
-        }
+        // The refusal's text stays out of the log, because then no message of the governance configuration's checks could ever change.
+        Err(_) => void(
+            state,
+            id,
+            "it doesn't fit the governance configuration any more: propose it again to see why",
+        ),
     }
 }
 
 /// Lets an officer stop an approved policy before it comes into force.
 pub(super) fn veto(state: &State, id: ProposalId, officer: PersonId) -> DecisionResult {
-    state.charter.in_force()?.require_role(officer, Role::Officer)?;
+    state.governance.in_force()?.require_role(officer, Role::Officer)?;
     policy_of(state, id)?;
     state.decide_proposal(id, proposal::Command::Veto { person: officer })
 }

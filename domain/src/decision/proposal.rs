@@ -3,7 +3,7 @@
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
     ErrorCode, Event, PersonId, ProposalId, Refusal, State, Stream, Timestamp,
-    charter::{CharterInForce, Role},
+    governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
         self, Answers, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject,
@@ -35,18 +35,18 @@ pub(super) fn open(
     now: Timestamp,
 ) -> DecisionResult {
     let NewProposal { id, maker, expires_at } = new_proposal;
-    let charter = state.charter.in_force()?;
-    charter.may_ask(maker, &subject)?;
+    let governance = state.governance.in_force()?;
+    governance.may_ask(maker, &subject)?;
     check_open_count(state, maker, &subject)?;
-    let delay_s = subject.question().delay_s(charter);
-    let policy_version = charter.policy.version;
+    let delay_s = subject.question().delay_s(governance);
+    let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
     let opened =
         Opened { subject, maker, policy_version, last_label, quorums, delay_s, expires_at };
     let lifetime_s = if let Subject::Transfer(transfer) = &opened.subject {
         state.transfer_lifetime_s(transfer.intent.wallet)?
     } else {
-        charter.policy.proposal_lifetime_s
+        governance.policy.proposal_lifetime_s
     };
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
@@ -105,9 +105,9 @@ pub(super) fn answer(
     if signed.approver == answers.opened.maker {
         return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
     }
-    let charter = state.charter.in_force()?;
-    check_program(charter, &answers.opened.subject, signed.approver)?;
-    check_current(charter, &answers.opened)?;
+    let governance = state.governance.in_force()?;
+    check_program(governance, &answers.opened.subject, signed.approver)?;
+    check_current(governance, &answers.opened)?;
     let context = proposal_context(state, id)?;
     let verified = statement::verify_answer(state, &context, answers, signed)?;
     record_answer(state, id, verified, now)
@@ -147,19 +147,19 @@ pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResul
     state.decide_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
-/// Returns whose answers count, by the charter and the policy in force.
+/// Returns whose answers count, by the governance configuration and the policy in force.
 fn approvers(state: &State, answers: &Answers) -> Result<Approvers, Refusal> {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let people = answers.opened.quorums.people();
-    let able = people.into_iter().filter(|person| charter.can_approve(*person)).collect();
-    Ok(Approvers { able, lapsed: lapsed(charter, answers), demanded: demanded(state, answers) })
+    let able = people.into_iter().filter(|person| governance.can_approve(*person)).collect();
+    Ok(Approvers { able, lapsed: lapsed(governance, answers), demanded: demanded(state, answers) })
 }
 
 /// Returns people whose answers don't count any more.
-fn lapsed(charter: &CharterInForce, answers: &Answers) -> BTreeSet<PersonId> {
+fn lapsed(governance: &ActiveGovernance, answers: &Answers) -> BTreeSet<PersonId> {
     let approved = answers.approvals.values().map(|answer| (answer.approver, &answer.key));
     let declined = answers.declined.values().map(|answer| (answer.approver, &answer.key));
-    let lapsed = approved.chain(declined).filter(|(person, key)| !charter.counts(*person, key));
+    let lapsed = approved.chain(declined).filter(|(person, key)| !governance.counts(*person, key));
     lapsed.map(|(person, _)| person).collect()
 }
 
@@ -172,11 +172,11 @@ pub fn can_answer(
 ) -> Result<(), Refusal> {
     let proposal = state.proposal(id);
     let Proposal::Open(answers) = proposal else { return proposal.not_open() };
-    let charter = state.charter.in_force()?;
-    check_program(charter, &answers.opened.subject, person)?;
-    answers.check_approver(person, lapsed(charter, answers).contains(&person), now)?;
-    charter.may(person, &[Role::Approver])?;
-    check_current(charter, &answers.opened)
+    let governance = state.governance.in_force()?;
+    check_program(governance, &answers.opened.subject, person)?;
+    answers.check_approver(person, lapsed(governance, answers).contains(&person), now)?;
+    governance.may(person, &[Role::Approver])?;
+    check_current(governance, &answers.opened)
 }
 
 /// Returns the quorums that the policy in force demands for a transfer or a booking. `None` if it refuses
@@ -208,11 +208,12 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
 
 /// Refuses answers of programs about anything but transfers and bookings.
 fn check_program(
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     subject: &Subject,
     person: PersonId,
 ) -> Result<(), Refusal> {
-    if matches!(subject, Subject::Transfer(_) | Subject::Book(_)) || !charter.is_program(person) {
+    if matches!(subject, Subject::Transfer(_) | Subject::Book(_)) || !governance.is_program(person)
+    {
         return Ok(());
     }
     let reason =
@@ -221,8 +222,8 @@ fn check_program(
 }
 
 /// Refuses answers about a policy that was compared with another one than the one in force.
-fn check_current(charter: &CharterInForce, opened: &Opened) -> Result<(), Refusal> {
-    let version = charter.policy.version;
+fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), Refusal> {
+    let version = governance.policy.version;
     let compared_version = opened.policy_version;
     if matches!(opened.subject, Subject::PolicyChange(_)) && version != compared_version {
         let reason = format!(
@@ -240,7 +241,7 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
         .get(&id)
         .copied()
         .ok_or_else(|| Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open"))?;
-    Ok(ProposalContext { log: state.charter.in_force()?.log, proposal: id, opened_at })
+    Ok(ProposalContext { log: state.governance.in_force()?.log, proposal: id, opened_at })
 }
 
 pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> DecisionResult {

@@ -3,14 +3,15 @@
 use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, State, Stream,
-    charter::Role,
+    governance::Role,
     reconciliation::{self, DifferenceFound, DifferenceKind, DifferenceResolved},
 };
 
 pub(super) fn find(state: &State, difference: DifferenceFound) -> DecisionResult {
-    let charter = state.charter.in_force()?;
-    if !charter.people.contains_key(&difference.owner) {
-        let reason = format!("its owner {} is not in the charter", difference.owner);
+    let governance = state.governance.in_force()?;
+    if !governance.people.contains_key(&difference.owner) {
+        let reason =
+            format!("its owner {} is not in the governance configuration", difference.owner);
         return ErrorCode::RoleMissing.refuse(reason);
     }
     if let DifferenceKind::Balance { wallet, .. } = &difference.kind {
@@ -25,12 +26,12 @@ pub(super) fn find(state: &State, difference: DifferenceFound) -> DecisionResult
 
 pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> DecisionResult {
     let owner = state.reconciliation.get(resolved.difference).map(|difference| difference.owner);
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     // The owner may have left the institution.
     if owner.is_some_and(|owner| owner != resolved.person)
-        || !charter.people.contains_key(&resolved.person)
+        || !governance.people.contains_key(&resolved.person)
     {
-        charter.require_role(resolved.person, Role::Officer)?;
+        governance.require_role(resolved.person, Role::Officer)?;
     }
     decide_on(
         Stream::Reconciliation,

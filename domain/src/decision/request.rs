@@ -10,7 +10,7 @@ use super::{
 use crate::{
     ClientId, ErrorCode, Intent, PersonId, Refusal, State, Timestamp, TransferId, WalletId,
     cancellation,
-    charter::Role,
+    governance::Role,
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
     transfer::{self, Requested, TransferRequest},
@@ -29,7 +29,7 @@ pub(super) fn request(
     new_proposal: NewProposal,
     now: Timestamp,
 ) -> DecisionResult {
-    state.charter.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
+    state.governance.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
     clearance::check_listed(state, &intent.destination)?;
     let claim = state.active_account(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
@@ -63,18 +63,18 @@ pub(super) fn record_request(
     now: Timestamp,
 ) -> DecisionResult {
     let NewProposal { id: proposal, maker, expires_at } = new_proposal;
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let client = state.active_account(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
         return ErrorCode::InternalMove.refuse("a refill can't call a contract");
     }
     calls::check_request(state, intent)?;
-    check_token(&charter.policy, intent)?;
+    check_token(&governance.policy, intent)?;
     accounts::check_restricted(state, intent)?;
     freeze::check(state, intent)?;
     cancellation::check_wallet(state, intent)?;
-    check_paying_wallet(state, &charter.policy, intent)?;
+    check_paying_wallet(state, &governance.policy, intent)?;
     check_payment_request(state, intent, now)?;
     own_node::check_payment(state, intent)?;
     if intent.fee_cap.is_zero() {
@@ -83,7 +83,7 @@ pub(super) fn record_request(
     // Something must arrive even if the network takes the highest fee.
     intent.amount_after_fee(intent.fee_cap)?;
     let judged = JudgedRequest { intent, refills, maker, client, at: now, priced: None };
-    let decided = evaluate(state, &charter.policy, &judged, None)?;
+    let decided = evaluate(state, &governance.policy, &judged, None)?;
     let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();
     if needs_clearance {
         // Its proposal is opened only after compliance has cleared the transfer, so this is checked here too.
@@ -101,7 +101,7 @@ pub(super) fn record_request(
     let request = TransferRequest::requested(&requested, now);
     let command = transfer::Command::Request { proposal, requested: requested.into() };
     let events = state.decide_transfer(intent.transfer, command)?;
-    check_fees_from(state, &charter.policy, intent, client)?;
+    check_fees_from(state, &governance.policy, intent, client)?;
     // A request that the policy refuses is recorded too, but reserves nothing and asks nobody.
     let Ok(quorums) = decided.allowed() else { return Ok(events) };
     let events = events.and(holds::place(state, intent, &request.held()?)?);
@@ -121,8 +121,8 @@ pub(super) fn transfer_subject(
     at: Timestamp,
 ) -> Result<ProposedTransfer, Refusal> {
     let intent = &request.intent;
-    let charter = state.charter.in_force()?;
-    let listed = charter.policy.listed(intent.network(), &intent.destination);
+    let governance = state.governance.in_force()?;
+    let listed = governance.policy.listed(intent.network(), &intent.destination);
     let label = listed.map(|destination| destination.label.clone());
     let own_at_successor =
         || paid_successor(&state.wallets, intent).map(|_| Label::own_at_successor());
@@ -133,7 +133,7 @@ pub(super) fn transfer_subject(
     let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
         Refusal::new(ErrorCode::DestinationAllowlist, "the destination is not on the allowlist")
     })?;
-    let listed_since = charter
+    let listed_since = governance
         .destinations_since
         .get(&intent.network())
         .zip(listed)
@@ -273,12 +273,12 @@ fn evaluate(
     late: Option<&LateRequests>,
 ) -> Result<PolicyDecision, Refusal> {
     let JudgedRequest { intent, refills, maker, client, at, priced } = *judged;
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let wallet_tier = state.active_wallet(intent.wallet)?.tier;
-    let groups = charter.groups();
+    let groups = governance.groups();
     let facts = PolicyContext {
         groups: &groups,
-        destinations_since: &charter.destinations_since,
+        destinations_since: &governance.destinations_since,
         usage: &state.usage,
         late,
         prices: &state.prices,

@@ -5,7 +5,7 @@
 use super::{DecisionResult, decide_on, observers};
 use crate::{
     ErrorCode, PersonId, ProposalId, State, Stream, Timestamp,
-    charter::Role,
+    governance::Role,
     observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
 };
@@ -47,7 +47,7 @@ pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
 
 /// Seals an epoch or gives it up.
 pub(super) fn close(state: &State, person: PersonId, command: Command) -> DecisionResult {
-    state.charter.in_force()?.may(person, &[Role::Officer, Role::Initiator])?;
+    state.governance.in_force()?.may(person, &[Role::Officer, Role::Initiator])?;
     record(state, command)
 }
 
@@ -57,6 +57,6 @@ pub(super) fn remark(state: &State, remarked: Remarked) -> DecisionResult {
         Remark::Delivered => [Role::Officer, Role::Initiator],
         Remark::Confirmed | Remark::Disputed => [Role::Auditor, Role::Regulator],
     };
-    state.charter.in_force()?.may(remarked.person, &roles)?;
+    state.governance.in_force()?.may(remarked.person, &roles)?;
     record(state, Command::Remark(remarked))
 }

@@ -3,7 +3,7 @@
 use super::{DecisionResult, labels};
 use crate::{
     Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
-    charter::{Enrolment, Role},
+    governance::{Enrolment, Role},
     labels::{LabelChanged, LabelTarget},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
     statement,
@@ -30,13 +30,13 @@ pub fn check_programs<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
 ) -> Result<(), Refusal> {
-    let charter = state.charter.in_force()?;
-    if charter.programs.is_empty() {
+    let governance = state.governance.in_force()?;
+    if governance.programs.is_empty() {
         return Ok(());
     }
     for id in signers {
         let reason = match state.signers.get(id).and_then(|signer| signer.running.as_ref()) {
-            Some(running) if charter.admits(running.program) => continue,
+            Some(running) if governance.admits(running.program) => continue,
             Some(running) => format!(
                 "signer {id} runs the program with SHA-256 {}, which is not admitted",
                 running.program
@@ -55,12 +55,12 @@ pub(super) fn reach(
     report: ProgramReport,
     now: Timestamp,
 ) -> DecisionResult {
-    let charter = state.charter.in_force()?;
-    if charter.is_offline(id) {
+    let governance = state.governance.in_force()?;
+    if governance.is_offline(id) {
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
         return ErrorCode::SignerState.refuse(reason);
     }
-    let text = statement::program(charter.log, id, &report.running, report.at);
+    let text = statement::program(governance.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
         let reason = format!("signer {id} did not sign this report for this log");
         return ErrorCode::ReportInvalid.refuse(reason);
@@ -69,7 +69,7 @@ pub(super) fn reach(
     state.decide_signer(id, Command::Reach(report))
 }
 
-/// Whether the signer signed `text` with the identity key that the charter lists.
+/// Whether the signer signed `text` with the identity key that the governance configuration lists.
 pub(super) fn has_signed(
     state: &State,
     signer: SignerId,
@@ -79,7 +79,7 @@ pub(super) fn has_signed(
     Ok(statement::verify(&enrolment(state, signer)?.identity_key, text, signature))
 }
 
-/// Refuses signers that the charter doesn't name.
+/// Refuses signers that the governance configuration doesn't name.
 pub(super) fn check_enrolled<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
@@ -88,37 +88,41 @@ pub(super) fn check_enrolled<'a>(
 }
 
 fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
-    let unknown =
-        || Refusal::new(ErrorCode::SignerState, format!("signer {signer} is not in the charter"));
-    state.charter.in_force()?.signers.get(&signer).ok_or_else(unknown)
+    let unknown = || {
+        Refusal::new(
+            ErrorCode::SignerState,
+            format!("signer {signer} is not in the governance configuration"),
+        )
+    };
+    state.governance.in_force()?.signers.get(&signer).ok_or_else(unknown)
 }
 
 /// Lets one officer quarantine a signer at once.
 pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> DecisionResult {
-    state.charter.in_force()?.require_role(quarantined.person, Role::Officer)?;
+    state.governance.in_force()?.require_role(quarantined.person, Role::Officer)?;
     state.decide_signer(id, Command::Quarantine(quarantined))
 }
 
 /// Records a visit. It can also be recorded after the signer was quarantined, because what it
 /// signed before may be known to others.
 pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     let id = visited.signer;
-    if !charter.is_offline(id) {
+    if !governance.is_offline(id) {
         return ErrorCode::VisitInvalid.refuse(format!("{id} is not an offline signer"));
     }
     if visited.custodians.len() < CUSTODIANS {
         let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
         return ErrorCode::VisitInvalid.refuse(reason);
     }
-    let text = statement::visit(charter.log, &visited);
+    let text = statement::visit(governance.log, &visited);
     if !has_signed(state, id, &text, &visited.signature)? {
         return ErrorCode::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
     }
     state.decide_signer(id, Command::Visit(visited))
 }
 
-/// Records a signer that the charter names from now on, and its label.
+/// Records a signer that the governance configuration names from now on, and its label.
 pub(crate) fn enrol(
     state: &State,
     enrolment: &Enrolment,

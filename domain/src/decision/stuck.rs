@@ -56,8 +56,8 @@ pub(super) fn authorise_return(
 /// would block the nonces after its own.
 pub fn cancellation_cap(state: &State, attempts: &Attempts) -> Amount {
     let intent = &attempts.request.intent;
-    let charter = state.charter.in_force().ok().filter(|_| attempts.is_abandoned());
-    charter.map_or(intent.fee_cap, |charter| charter.policy.cancellation_cap(intent))
+    let governance = state.governance.in_force().ok().filter(|_| attempts.is_abandoned());
+    governance.map_or(intent.fee_cap, |governance| governance.policy.cancellation_cap(intent))
 }
 
 /// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.

@@ -3,7 +3,7 @@
 
 use crate::{
     ErrorCode, FundsModel, Network, Refusal, SignerId, State,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     key::{ActiveKey, CeremonyPlan, Protocol},
     wallet::{ActiveWallet, ParticipantCounts, Tier},
 };
@@ -32,11 +32,16 @@ pub(super) fn check(
     let hot_wallets = wallets.iter().filter(|(tier, ..)| *tier == Tier::Hot);
     let hot_signers: BTreeSet<SignerId> =
         hot_wallets.flat_map(|(_, _, signers)| signers).copied().collect();
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     for (tier, key, signers) in &wallets {
         let threshold = key.plan.threshold;
-        let holders =
-            ParticipantCounts::new(charter, threshold, key.cosigners.len(), signers, &hot_signers);
+        let holders = ParticipantCounts::new(
+            governance,
+            threshold,
+            key.cosigners.len(),
+            signers,
+            &hot_signers,
+        );
         holders.check(*tier).map_err(|refusal| {
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
@@ -71,11 +76,11 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
 /// Refuses offline signers where nothing but a signer's own clock keeps a payment from being made twice. An offline
 /// machine's date is typed by people.
 pub(super) fn check_clocks(
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     network: Network,
     signers: &BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
-    let offline = signers.iter().find(|signer| charter.is_offline(**signer));
+    let offline = signers.iter().find(|signer| governance.is_offline(**signer));
     let Some(signer) = offline.filter(|_| matches!(network.funds(), FundsModel::AccountWithExpiry))
     else {
         return Ok(());
@@ -90,11 +95,11 @@ pub(super) fn check_clocks(
 /// Refuses offline signers in protocols that need more than one visit for each signature, and for
 /// keys in a Vault, which only a network reaches.
 pub(super) fn check_participants<'a>(
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     protocol: Protocol,
     signers: impl IntoIterator<Item = &'a SignerId>,
 ) -> Result<(), Refusal> {
-    match signers.into_iter().find(|signer| charter.is_offline(**signer)) {
+    match signers.into_iter().find(|signer| governance.is_offline(**signer)) {
         Some(signer) if !protocol.can_be_offline() => {
             let reason = format!(
                 "signer {signer} is offline, and can't hold a {} key: use a multisig key, or a key \
@@ -110,21 +115,21 @@ pub(super) fn check_participants<'a>(
 /// Refuses a key with offline participants for which the log has too few witnesses, because it
 /// could never sign.
 pub(super) fn check_witnesses(
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     plan: &CeremonyPlan,
     outside_cosigners: usize,
 ) -> Result<(), Refusal> {
     let signers = plan.participants.iter().copied().collect();
     let holders = ParticipantCounts::new(
-        charter,
+        governance,
         plan.threshold,
         outside_cosigners,
         &signers,
         &BTreeSet::new(),
     );
-    let witnesses = charter.witnesses();
+    let witnesses = governance.witnesses();
     let overlap = u16::try_from(holders.overlap(witnesses)).unwrap_or(u16::MAX);
-    let needed = charter.cosignatures(overlap);
+    let needed = governance.cosignatures(overlap);
     if needed <= witnesses {
         return Ok(());
     }

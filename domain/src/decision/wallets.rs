@@ -3,7 +3,7 @@
 use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
     Address, AddressPath, Branch, ErrorCode, PersonId, Refusal, SignatureKind, State, WalletId,
-    charter::Role,
+    governance::Role,
     key::{self, KeyScheme, Protocol},
     wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
 };
@@ -29,8 +29,8 @@ pub(super) fn create_wallet(
     initiator: PersonId,
 ) -> DecisionResult {
     let Created { network, key: key_id, tier } = created;
-    let charter = state.charter.in_force()?;
-    charter.may(initiator, &[Role::Initiator])?;
+    let governance = state.governance.in_force()?;
+    governance.may(initiator, &[Role::Initiator])?;
     let active = state.key(key_id).active()?;
     let protocol = active.plan.protocol;
     if signs_for(protocol) != Some(network.signs()) {
@@ -38,7 +38,7 @@ pub(super) fn create_wallet(
         return ErrorCode::WalletState.refuse(reason);
     }
     tiers::check_network(network, tier)?;
-    tiers::check_clocks(charter, network, &active.all_signers())?;
+    tiers::check_clocks(governance, network, &active.all_signers())?;
     tiers::check(state, active, tier, active.all_signers())?;
     let events = state.decide_wallet(id, wallet::Command::Create(created))?;
     Ok(events.and(state.decide_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))

@@ -60,7 +60,7 @@ pub struct Destination {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
-    /// 1 in the charter. Each change adds 1.
+    /// 1 in the governance configuration. Each change adds 1.
     pub version: u32,
     /// The allowlist.
     pub destinations: Vec<Destination>,

@@ -51,7 +51,7 @@ pub struct Answers {
     pub declined: BTreeMap<PersonId, Declined>,
 }
 
-/// Whose answers to a proposal count, by the charter and the policy in force.
+/// Whose answers to a proposal count, by the governance configuration and the policy in force.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Approvers {
     /// Those who were asked, are still approvers and have a key.
@@ -84,7 +84,7 @@ pub enum Command {
     },
     /// Closes the proposal if it has expired, or if too few people can still approve it.
     Expire {
-        /// Whether too few people can still approve it. The caller has computed that from the charter.
+        /// Whether too few people can still approve it. The caller has computed that from the governance configuration.
         is_void: bool,
         now: Timestamp,
     },

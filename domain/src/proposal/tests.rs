@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
-    charter::{CharterInForce, GovernanceQuorums, Person, Role, Witnessing},
+    governance::{ActiveGovernance, GovernanceQuorums, Person, Role, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
     statement::{self, ProposalContext, SignedAnswer},
@@ -61,7 +61,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         invitation: None,
         program: false,
     };
-    let in_force = CharterInForce {
+    let in_force = ActiveGovernance {
         edition: 1,
         log: LogId(Uuid::from_u128(7)),
         log_key: Bytes::default(),
@@ -104,8 +104,8 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         opened_at: Head::default(),
     };
     let answers = Answers::none(opened.clone());
-    let charter = crate::charter::Charter::new(in_force);
-    let state = crate::State { charter, ..crate::State::default() };
+    let governance = crate::governance::Governance::new(in_force);
+    let state = crate::State { governance, ..crate::State::default() };
     let text = statement::approval(&state, &place, &answers, answer, person(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());
     let evidence = VoteEvidence::Signature { signature };

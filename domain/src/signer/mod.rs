@@ -22,7 +22,7 @@ pub use visit::CUSTODIANS;
 events! {
     SignerEvent:
 
-    /// The charter names the signer.
+    /// The governance configuration names the signer.
     pub struct Enrolled = "signer.enrolled" {
         /// What its card says that it runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -105,10 +105,10 @@ pub struct Signer {
 /// Whether the server reaches a signer.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reachability {
-    /// Not in the charter.
+    /// Not in the governance configuration.
     #[default]
     Unknown,
-    /// In the charter, never reached.
+    /// In the governance configuration, never reached.
     Enrolled,
     Active,
     Unreachable,

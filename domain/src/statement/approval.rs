@@ -49,8 +49,8 @@ pub fn question(state: &State, answers: &Answers) -> String {
 
 /// Returns what follows the approver's id.
 pub(super) fn program_note(state: &State, approver: PersonId) -> &'static str {
-    let charter = state.charter.in_force();
-    let is_program = charter.is_ok_and(|charter| charter.is_program(approver));
+    let governance = state.governance.in_force();
+    let is_program = governance.is_ok_and(|governance| governance.is_program(approver));
     if is_program { " (a program)" } else { "" }
 }
 

@@ -3,9 +3,9 @@
 use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
-    charter::ServiceAccountSignature,
     clearance::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
     clients::{self, ClientStatus, ClientStatusSet},
+    governance::ServiceAccountSignature,
     lists::ListRead,
     observation::ChainFact,
     price::Quote,

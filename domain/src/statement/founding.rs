@@ -2,38 +2,38 @@
 
 use super::{
     Message,
-    charter::{describe_person, describe_running, quorums, witnesses},
+    governance::{describe_person, describe_running, quorums, witnesses},
     phrase, policy,
 };
 use crate::{
     Digest, PersonId,
-    charter::{CharterInForce, CharterText, Enrolment, Resumption, SignerConnectivity},
+    governance::{ActiveGovernance, Enrolment, GovernanceConfig, Resumption, SignerConnectivity},
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
-pub fn founding(charter: &CharterText) -> String {
-    let log = phrase!("{} ({})", charter.log, charter.name);
-    let edition = charter.edition;
+pub fn founding(governance: &GovernanceConfig) -> String {
+    let log = phrase!("{} ({})", governance.log, governance.name);
+    let edition = governance.edition;
     Message::titled("Strongroom founding statement, version 1")
         .line(phrase!(
             "I agree to found the log {} under the rules of edition {}, with keys",
             log,
             edition
         ))
-        .line(phrase!("  ed25519 {}", charter.log_key))
+        .line(phrase!("  ed25519 {}", governance.log_key))
         .line(phrase!(
             "  ml-dsa-44 SHA-256 {}",
-            Digest::sha256(charter.log_key_ml_dsa_44.as_slice())
+            Digest::sha256(governance.log_key_ml_dsa_44.as_slice())
         ))
         .line("")
-        .and(charter.people.iter().map(describe_person).collect())
-        .and(charter.signers.iter().map(describe_signer).collect())
+        .and(governance.people.iter().map(describe_person).collect())
+        .and(governance.signers.iter().map(describe_signer).collect())
         .line("who cosigns the log:")
-        .and(witnesses(&CharterInForce::from(charter)))
+        .and(witnesses(&ActiveGovernance::from(governance)))
         .line("who must agree:")
-        .and(quorums(&charter.quorums))
-        .line(phrase!("policy with SHA-256 {}:", policy::hash(&charter.policy)))
-        .and(policy::whole(&charter.policy))
+        .and(quorums(&governance.quorums))
+        .line(phrase!("policy with SHA-256 {}:", policy::hash(&governance.policy)))
+        .and(policy::whole(&governance.policy))
         .to_string()
 }
 

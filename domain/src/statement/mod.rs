@@ -2,9 +2,9 @@
 //! covers the whole text as it is shown. All of them are built with the writer in `message.rs`.
 
 mod approval;
-pub(crate) mod charter;
 mod facts;
 mod founding;
+pub(crate) mod governance;
 mod message;
 pub(crate) mod policy;
 mod signer;
@@ -50,7 +50,7 @@ pub struct SignedAnswer {
 }
 
 /// An answer whose signature was verified, over the proposal's statement and with a key that the
-/// charter lists for this person. Only this module creates one.
+/// governance configuration lists for this person. Only this module creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedVote {
     signed: SignedAnswer,
@@ -108,7 +108,7 @@ pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
     key.verify_strict(text.as_bytes(), &signature).is_ok()
 }
 
-/// Verifies an answer with a key that the charter lists for this person.
+/// Verifies an answer with a key that the governance configuration lists for this person.
 pub fn verify_answer(
     state: &State,
     context: &ProposalContext,
@@ -135,7 +135,7 @@ fn verify_statement(
 ) -> Result<VerifiedVote, Refusal> {
     let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
     let person =
-        state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;
+        state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
     let Some(key) = person.approval_key(key) else {
         let reason = format!("{key} is not an approval key of {approver}");
         return ErrorCode::ApprovalKeyUnknown.refuse(reason);

@@ -3,7 +3,7 @@
 
 use crate::{
     ErrorCode, KeyId, Refusal, SignerId, State,
-    charter::CharterInForce,
+    governance::ActiveGovernance,
     key::{ActiveKey, Ceremony, Key, KeyRequest},
     text::named_enum,
 };
@@ -38,13 +38,13 @@ pub struct ParticipantCounts {
 impl ParticipantCounts {
     /// `hot` are all signers that hold the key of a hot wallet.
     pub fn new(
-        charter: &CharterInForce,
+        governance: &ActiveGovernance,
         needed: u16,
         blind: usize,
         signers: &BTreeSet<SignerId>,
         hot: &BTreeSet<SignerId>,
     ) -> Self {
-        let offline = signers.iter().filter(|signer| charter.is_offline(**signer)).count();
+        let offline = signers.iter().filter(|signer| governance.is_offline(**signer)).count();
         Self {
             needed: needed.into(),
             all: signers.len().saturating_add(blind),
@@ -118,10 +118,10 @@ impl ActiveKey {
 
 impl State {
     /// How many witnesses any two checkpoints must have in common before signers use this key.
-    /// [`CharterInForce::cosignatures`] turns it into a number of cosignatures. For a key that nobody can
+    /// [`ActiveGovernance::cosignatures`] turns it into a number of cosignatures. For a key that nobody can
     /// use, no checkpoint is enough.
     pub fn overlap(&self, key: KeyId) -> u16 {
-        let Ok(charter) = self.charter.in_force() else { return u16::MAX };
+        let Ok(governance) = self.governance.in_force() else { return u16::MAX };
         let (needed, signers, blind) = match self.key(key) {
             Key::Requested(KeyRequest { plan, cosigners, .. })
             | Key::Ceremony(Ceremony { plan, cosigners, .. }) => {
@@ -134,8 +134,8 @@ impl State {
         };
         // The overlap doesn't depend on which signers are hot.
         let holders =
-            ParticipantCounts::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
-        u16::try_from(holders.overlap(charter.witnesses())).unwrap_or(u16::MAX)
+            ParticipantCounts::new(governance, needed, blind.len(), &signers, &BTreeSet::new());
+        u16::try_from(holders.overlap(governance.witnesses())).unwrap_or(u16::MAX)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::names::{evidence, key_of, public, sign};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
     PersonId, ProposalId, SignerId, Spends, State, Timestamp, TransferId, WalletId,
-    charter::{LogResumed, Resumption, ResumptionSignature},
+    governance::{LogResumed, Resumption, ResumptionSignature},
     key::{Confirmed, Proven},
     proposal_context,
     signer::{ProgramReport, SignerBuild},
@@ -18,7 +18,7 @@ use strongroom_domain::{
 
 /// The ID of an initialized log.
 pub fn log_id(state: &State) -> LogId {
-    state.charter.in_force().unwrap().log
+    state.governance.in_force().unwrap().log
 }
 
 /// The message that `who` signs to vote. A placeholder if the proposal isn't open, so that tests can try a late vote.

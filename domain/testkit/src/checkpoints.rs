@@ -3,7 +3,7 @@
 use crate::names::{clock, key_of, signer, witness_key_of};
 use strongroom_domain::{
     Bytes, Digest, LogId, State, Timestamp,
-    charter::{OutsideWitness, WitnessAlgorithm},
+    governance::{OutsideWitness, WitnessAlgorithm},
 };
 use strongroom_eventlog::{
     AddCheckpoint, Frontier, KeyName, LogKeys, Note, Tile, Tiles, TreeHead, WitnessKey,
@@ -77,10 +77,10 @@ pub fn externally_cosigned(
     entries: &[RawEntry],
     witnesses: impl IntoIterator<Item = (usize, Timestamp)>,
 ) -> Note {
-    let charter = state.charter.in_force().unwrap();
-    let log = log_keys(charter.log, charter.resumptions);
+    let governance = state.governance.in_force().unwrap();
+    let log = log_keys(governance.log, governance.resumptions);
     let with_key = |(index, at): (usize, Timestamp)| {
-        let witness = &charter.witnessing.outside[index];
+        let witness = &governance.witnessing.outside[index];
         (external_witness_key(&witness.name, witness.algorithm), at)
     };
     let keys: Vec<_> = witnesses.into_iter().map(with_key).collect();

@@ -1,6 +1,6 @@
 //! Governance configurations and policies, and the genesis entry that puts them in force.
 //!
-//! Start from [`charter_for`] and [`policy_for`], and override only the fields that the test is about.
+//! Start from [`governance_for`] and [`policy_for`], and override only the fields that the test is about.
 
 use crate::{checkpoints::log_keys, names::*};
 use ed25519_dalek::SigningKey;
@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
     approval_key::ApprovalKey,
-    charter::{
-        CharterText, Enrolment, Founded, FoundingSignature, GovernanceQuorums, ML_DSA_44_KEY_BYTES,
-        NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity, WitnessAlgorithm,
-        Witnessing,
+    governance::{
+        Enrolment, Founded, FoundingSignature, GovernanceConfig, GovernanceQuorums,
+        ML_DSA_44_KEY_BYTES, NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity,
+        WitnessAlgorithm, Witnessing,
     },
     policy::{
         Approvals, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, RuleEffect,
@@ -53,7 +53,7 @@ pub fn policy_for(
     Policy { destinations, rules, confirmations, ..policy() }
 }
 
-/// The policy of [`charter`], which has placeholder addresses.
+/// The policy of [`governance`], which has placeholder addresses.
 pub fn policy() -> Policy {
     let up_to = |asset, max| {
         RuleEffect::Tiers(Tiers {
@@ -134,8 +134,8 @@ pub fn simulated_signer(n: u8) -> Enrolment {
 }
 
 /// The configuration in the domain's golden files. Its ML-DSA keys are placeholders, so its log can't have checkpoints.
-pub fn charter() -> CharterText {
-    CharterText {
+pub fn governance() -> GovernanceConfig {
+    GovernanceConfig {
         edition: 1,
         log: LOG,
         name: label("test-house"),
@@ -171,16 +171,16 @@ pub fn charter() -> CharterText {
     }
 }
 
-/// A configuration with the users of [`charter`], [`OLA`] and the [`KEY_CUSTODIANS`]. Its log keys are [`log_keys`], and
+/// A configuration with the users of [`governance`], [`OLA`] and the [`KEY_CUSTODIANS`]. Its log keys are [`log_keys`], and
 /// its signers are its only witnesses.
-pub fn charter_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> CharterText {
+pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> GovernanceConfig {
     let verifier = log_keys(log, 0).verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
-    let mut base = charter();
+    let mut base = governance();
     base.people.push(person(OLA, &[Role::Officer], &[]));
     base.people.extend(KEY_CUSTODIANS.map(|id| person(id, &[Role::KeyCustodian], &[])));
     base.witnessing.outside.clear();
-    CharterText {
+    GovernanceConfig {
         edition: NEWEST_EDITION,
         log,
         log_key,
@@ -191,20 +191,23 @@ pub fn charter_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> Chart
     }
 }
 
-/// The charter with the founding signatures of `who`.
-pub fn founded(charter: CharterText, who: &[PersonId]) -> Founded {
-    let text = statement::founding(&charter);
+/// The governance configuration with the founding signatures of `who`.
+pub fn founded(governance: GovernanceConfig, who: &[PersonId]) -> Founded {
+    let text = statement::founding(&governance);
     let signature = |person: &PersonId| {
         let key = key_of(person.0);
         FoundingSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
     };
     let distinct: BTreeSet<_> = who.iter().collect();
-    Founded { signatures: distinct.into_iter().map(signature).collect(), charter: charter.into() }
+    Founded {
+        signatures: distinct.into_iter().map(signature).collect(),
+        governance: governance.into(),
+    }
 }
 
 /// The genesis command for this configuration, signed by every human approver in it.
-pub fn genesis_command(charter: CharterText) -> Command {
+pub fn genesis_command(governance: GovernanceConfig) -> Command {
     let signs = |user: &&Person| user.roles.contains(&Role::Approver) && !user.program;
-    let approvers: Vec<_> = charter.people.iter().filter(signs).map(|user| user.id).collect();
-    Command::Found(founded(charter, &approvers))
+    let approvers: Vec<_> = governance.people.iter().filter(signs).map(|user| user.id).collect();
+    Command::Found(founded(governance, &approvers))
 }

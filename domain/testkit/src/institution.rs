@@ -6,8 +6,8 @@ use ed25519_dalek::SigningKey;
 use strongroom_domain::{
     AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, PersonId, ProposalId, Timestamp,
     account::NameRequested,
-    charter::{CharterText, Role},
     freeze::{self, FreezeScope},
+    governance::{GovernanceConfig, Role},
     key::Halted,
     policy::{
         Allowlist, Approvals, Delay, FeeCap, Policy, PolicyRule, PriceSource, RuleEffect, Scope,
@@ -54,9 +54,9 @@ pub fn policy_with_delays() -> Policy {
     }
 }
 
-pub fn charter_with_officers() -> CharterText {
+pub fn governance_with_officers() -> GovernanceConfig {
     let treasury: &[&str] = &["treasury"];
-    CharterText {
+    GovernanceConfig {
         people: vec![
             person(MAKER, &[Role::Initiator, Role::KeyCustodian], &[]),
             person(ANN, &[Role::Initiator, Role::Approver], treasury),
@@ -70,14 +70,14 @@ pub fn charter_with_officers() -> CharterText {
         ],
         quorums: quorums(2, "treasury"),
         policy: policy_with_delays(),
-        ..charter()
+        ..governance()
     }
 }
 
 impl TestLedger {
     /// The larger institution, with wallets, accounts and money.
     pub fn with_officers() -> Self {
-        Self::new(charter_with_officers()).create_wallets().fund()
+        Self::new(governance_with_officers()).create_wallets().fund()
     }
 }
 

@@ -7,8 +7,8 @@ use strongroom_domain::{
     Timestamp,
     account::LedgerAccount,
     audit::{VerifiedState, Violation},
-    charter::CharterText,
     decide,
+    governance::GovernanceConfig,
     policy::Policy,
     statement::Answer,
 };
@@ -108,15 +108,15 @@ impl TestLedger {
 
     /// A log with only its genesis entry.
     #[track_caller]
-    pub fn new(charter: CharterText) -> Self {
-        Self::starting_at(Self::empty().now, charter)
+    pub fn new(governance: GovernanceConfig) -> Self {
+        Self::starting_at(Self::empty().now, governance)
     }
 
     /// Like [`Self::new`], with the clock at `now`.
     #[track_caller]
-    pub fn starting_at(now: Timestamp, charter: CharterText) -> Self {
+    pub fn starting_at(now: Timestamp, governance: GovernanceConfig) -> Self {
         let mut ledger = Self { now, ..Self::empty() };
-        ledger.run(genesis_command(charter));
+        ledger.run(genesis_command(governance));
         ledger
     }
 
@@ -233,5 +233,5 @@ impl TestLedger {
 
 /// The policy in force.
 pub fn standing_policy(ledger: &TestLedger) -> Policy {
-    ledger.state.charter.in_force().unwrap().policy.clone()
+    ledger.state.governance.in_force().unwrap().policy.clone()
 }

@@ -7,17 +7,17 @@ use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, PersonId,
     Position, ProposalId, Refusal, WalletId,
-    charter::{CharterText, LogResumed, Resumption},
     deposit::DepositSeen,
+    governance::{GovernanceConfig, LogResumed, Resumption},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
     policy::{Approvals, FeeCap, Policy, RuleEffect},
     wallet::Tier,
 };
 
 impl TestLedger {
-    /// Only a charter.
+    /// Only a genesis entry.
     pub fn founded() -> Self {
-        Self::new(charter())
+        Self::new(governance())
     }
 
     /// A certificate to go on from the last entry, signed by `who`.
@@ -92,7 +92,7 @@ impl TestLedger {
             confirmations: [(network, 1)].into(),
             ..policy()
         };
-        let mut ledger = Self::new(CharterText { policy, ..charter() });
+        let mut ledger = Self::new(GovernanceConfig { policy, ..governance() });
         ledger.make_key(token_plan(), 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;

@@ -7,7 +7,7 @@ use crate::{
     genesis::*,
     golden::same_text,
     governance::{self, proposal_id},
-    institution::charter_with_officers,
+    institution::governance_with_officers,
     ledger::*,
     names::*,
     orders, policy, rules, tokens,
@@ -278,10 +278,10 @@ fn what_a_client_gets_covers_their_shortfall_first() {
 
 /// Opens a booking that two must approve. After the first approval, an officer demands these approvals.
 fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.quorums.policy = quorum(3, "treasury");
-    charter.policy.bookings = quorum(2, "treasury");
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.quorums.policy = quorum(3, "treasury");
+    governance.policy.bookings = quorum(2, "treasury");
+    let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
     ledger

@@ -17,9 +17,9 @@ use crate::{
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
     ceiling_of,
-    charter::{Enrolment, SignerConnectivity},
     clearance::ScreeningCheck,
     deposit::DepositSeen,
+    governance::{Enrolment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
     policy::{Cleared, PolicyRule, RuleEffect, Scope, Upkeep, WalletCeiling},
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
@@ -32,15 +32,15 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 /// A hot wallet with three UTXOs of 600 000, and a cold one with one of 2 000 000. The hot one has this
 /// ceiling.
 fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
-    let ledger = institution(&[], |charter| {
-        let first_signer = charter.signers[0].clone();
+    let ledger = institution(&[], |governance| {
+        let first_signer = governance.signers[0].clone();
         let offline = |n| Enrolment {
             id: signer(n),
             identity_key: public(&key_of(signer(n).0)),
             link: SignerConnectivity::Offline,
             ..first_signer.clone()
         };
-        charter.signers.extend([5, 6].map(offline));
+        governance.signers.extend([5, 6].map(offline));
     });
     let mut ledger = ledger.create_wallets().fund();
     wallet(&mut ledger, &[1, 5, 6], Tier::Cold).unwrap();

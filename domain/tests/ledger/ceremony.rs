@@ -51,7 +51,7 @@ fn nothing_of_a_ceremony_happens_before_its_quorum() {
 }
 
 #[test]
-fn a_ceremony_needs_signers_of_the_charter() {
+fn a_ceremony_needs_signers_of_the_governance_config() {
     let mut ledger = TestLedger::founded();
     let mut plan = frost_plan();
     plan.participants[0] = SignerId(Uuid::from_u128(0x3ff));

@@ -9,7 +9,7 @@ use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId,
-    charter::{Enrolment, SignerChange},
+    governance::{Enrolment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
@@ -309,13 +309,13 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
 #[test]
 fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
     for (answer, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
-        let mut charter = charter_with_officers();
+        let mut governance = governance_with_officers();
         let demand = RuleEffect::Compromise(Compromise { answer });
         let scope = Scope { wallets: [LTC_WALLET].into(), ..Scope::default() };
-        charter.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
+        governance.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
         let mut ledger = TestLedger::empty();
         let founders = [ANN, BEN, CAT, DAN];
-        ledger.execute(Command::Found(founded(charter, &founders))).unwrap();
+        ledger.execute(Command::Found(founded(governance, &founders))).unwrap();
         let ledger = ledger.create_wallets();
         // Without a quarantine, shares change hands as usual.
         ledger.clone().execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();
@@ -354,7 +354,7 @@ fn only_a_quorum_releases_a_signer() {
 #[test]
 fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     let mut ledger = TestLedger::with_officers();
-    let witnesses = |ledger: &TestLedger| ledger.state.charter.in_force().unwrap().witnesses();
+    let witnesses = |ledger: &TestLedger| ledger.state.governance.in_force().unwrap().witnesses();
     let before = witnesses(&ledger);
     let enrol = |n| Subject::Signers(SignerChange::Enrol(enrolment(n)));
     let retire = |n| Subject::Signers(SignerChange::Retire { signer: signer(n) });
@@ -366,13 +366,13 @@ fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     same_identity.link = enrolment(6).link;
     same_identity.identity_key = public(&key_of(signer(2).0));
     let same_identity = Subject::Signers(SignerChange::Enrol(same_identity));
-    ledger.refused(propose(&ledger, 1, same_identity), ErrorCode::CharterInvalid);
+    ledger.refused(propose(&ledger, 1, same_identity), ErrorCode::GovernanceInvalid);
     // An outside witness has this key, which would count as two witnesses.
     let same_witness = Enrolment { link: link(&witness_key_of(5)), ..enrolment(5) };
     let same_witness = Subject::Signers(SignerChange::Enrol(same_witness));
-    ledger.refused(propose(&ledger, 1, same_witness), ErrorCode::CharterInvalid);
+    ledger.refused(propose(&ledger, 1, same_witness), ErrorCode::GovernanceInvalid);
     ledger.execute(propose(&ledger, 1, enrol(5))).unwrap();
-    assert!(!ledger.state.charter.in_force().unwrap().signers.contains_key(&signer(5)));
+    assert!(!ledger.state.governance.in_force().unwrap().signers.contains_key(&signer(5)));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before + 1);
     carry_out(&mut ledger, 2, replace(3, 5, [1, 2]));

@@ -16,11 +16,11 @@ use crate::{
 use strongroom_domain::{
     ClientId, Command, DepositId, Digest, ErrorCode, Event, PersonId, Timestamp,
     approval_key::ApprovalKey,
-    charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     clearance::{
         Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
     deposit::Deposit,
+    governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedClearance, Subject},
     statement::{self, Answer},
@@ -36,10 +36,10 @@ const FRESH_S: u64 = 600;
 
 /// An institution with a compliance server. Two people answer for it, and three lift freezes.
 pub(crate) fn book_with_compliance_server() -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.quorums.compliance = quorum(2, "treasury");
-    charter.quorums.release = quorum(3, "treasury");
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.quorums.compliance = quorum(2, "treasury");
+    governance.quorums.release = quorum(3, "treasury");
+    let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
     let machine = ServiceAccount {
         id: SERVER,
@@ -349,7 +349,7 @@ pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) 
 #[test]
 fn the_compliance_server_proposes_only_passkeys_of_officers() {
     let ledger = book_with_compliance_server();
-    let charter = ledger.state.charter.in_force().unwrap();
+    let governance = ledger.state.governance.in_force().unwrap();
     let key = public(&key_of(Uuid::from_u128(0xc1)));
     let passkey = ApprovalKey::WebAuthn {
         key: key.clone(),
@@ -358,7 +358,7 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
         origin: "https://officers.example".to_owned(),
     };
     let add = |person, key: &ApprovalKey| PeopleChange::AddKey { person, key: key.clone() };
-    let may_ask = |maker, change| charter.may_ask(maker, &Subject::People(change)).is_ok();
+    let may_ask = |maker, change| governance.may_ask(maker, &Subject::People(change)).is_ok();
     assert!(may_ask(SERVER, add(COM, &passkey)));
     assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is no compliance officer");
     assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));

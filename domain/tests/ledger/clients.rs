@@ -14,11 +14,10 @@ use crate::{
     policy,
 };
 use strongroom_domain::{
-    Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
-    charter::ServiceAccountSignature,
-    checks_of,
+    Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp, checks_of,
     clearance::{ScreeningCheck, ScreeningSubject},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet, Clients, MAX_CLIENTS},
+    governance::ServiceAccountSignature,
     policy::{
         Approvals, Cleared, ClientRules, ComplianceRules, KeepYears, LimitPer, ListRules,
         PolicyRule, RuleEffect, Scope, ScreeningOutcome, Velocity, VelocityLimit,

@@ -292,7 +292,7 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
 }
 
 #[test]
-fn only_signers_of_the_charter_can_be_reached_or_lost() {
+fn only_signers_of_the_governance_config_can_be_reached_or_lost() {
     let mut ledger = TestLedger::founded();
     let signer = signer(1);
     let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };

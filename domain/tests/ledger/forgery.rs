@@ -7,8 +7,8 @@ use std::{iter, sync::OnceLock};
 use strongroom_domain::{
     Command, Event, ProposalId, RecordedEntry, Stream, Timestamp,
     audit::{VerifiedState, Violation},
-    charter::NEWEST_EDITION,
     decide,
+    governance::NEWEST_EDITION,
 };
 use uuid::Uuid;
 
@@ -177,7 +177,7 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
         let fields = serde_json::from_slice(&event.encode().unwrap()).unwrap();
         for (path, changed) in changes(&fields, "") {
             // Nobody can even read an entry with a later edition, as a test in `golden.rs` shows.
-            let edition = changed["charter"]["edition"].as_u64();
+            let edition = changed["governance"]["edition"].as_u64();
             if path.ends_with("edition") && edition > Some(NEWEST_EDITION.into()) {
                 continue;
             }

@@ -8,12 +8,12 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use strongroom_domain::{
     Command, DecodeError, Digest, Event, Position, ProposalId, RecordedEntry, Unreadable,
     account::AccountEvent,
-    charter::CharterEvent,
     clearance::ClearanceEvent,
     clients::ClientEvent,
     counterparties::CounterpartyEvent,
     deposit::DepositEvent,
     freeze::FreezeEvent,
+    governance::GovernanceEvent,
     key::{KeyEvent, Quarantined},
     labels::LabelEvent,
     lists::ListEvent,
@@ -33,7 +33,7 @@ use uuid::Uuid;
 /// The names of all events and commands.
 fn names() -> Vec<String> {
     let events = [
-        CharterEvent::KINDS,
+        GovernanceEvent::KINDS,
         ProposalEvent::KINDS,
         AccountEvent::KINDS,
         WalletEvent::KINDS,
@@ -91,7 +91,7 @@ fn read(payload: &[u8]) -> Result<RecordedEntry, Unreadable> {
 fn payload(name: &str, stored: &[u8]) -> Vec<u8> {
     // Only events have an aggregate before their name.
     if name.contains('.') {
-        let start = format!("[\"open-reserves\",[\"charter\",\"{name}\",");
+        let start = format!("[\"open-reserves\",[\"governance\",\"{name}\",");
         [start.as_bytes(), stored, b"]]"].concat()
     } else {
         [b"[".as_slice(), stored, b"]"].concat()
@@ -316,22 +316,23 @@ fn no_payload_has_a_second_spelling() {
 /// A parser keeps only one of them.
 #[test]
 fn a_map_that_names_a_key_twice_is_refused() {
-    let text = String::from_utf8(stored("charter.policy-changed")).unwrap();
+    let text = String::from_utf8(stored("governance.policy-changed")).unwrap();
     let blocks = "\"litecoin-regtest\":3";
     let twice = text.replacen(blocks, &format!("{blocks},{blocks}"), 1);
     assert_ne!(text, twice);
-    let read = read(&payload("charter.policy-changed", twice.as_bytes()));
+    let read = read(&payload("governance.policy-changed", twice.as_bytes()));
     assert_eq!(read, Err(Unreadable::Spelling));
 }
 
 #[test]
 fn the_entry_that_begins_an_unknown_edition_is_unreadable() {
-    let text = String::from_utf8(stored("charter.founded")).unwrap();
+    let text = String::from_utf8(stored("governance.founded")).unwrap();
     let founded = text.replacen("\"edition\":1", "\"edition\":99", 1);
     let proposal = "00000000-0000-0000-0000-00000000a001";
     let changed =
         format!(r#"{{"proposal":"{proposal}","change":{{"change-edition":{{"edition":99}}}}}}"#);
-    for (kind, fields) in [("charter.founded", founded), ("charter.people-changed", changed)] {
+    for (kind, fields) in [("governance.founded", founded), ("governance.people-changed", changed)]
+    {
         let error = read(&payload(kind, fields.as_bytes())).unwrap_err();
         assert!(error.to_string().contains("needs release 99.0"), "{error}");
     }

@@ -11,7 +11,7 @@ use crate::{
 };
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
-    RecordedEntry, audit::VerifiedState, charter::NEWEST_EDITION, policy::EffectKind,
+    RecordedEntry, audit::VerifiedState, governance::NEWEST_EDITION, policy::EffectKind,
     proposal::Subject,
 };
 

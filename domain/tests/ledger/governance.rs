@@ -8,7 +8,7 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, ErrorCode, Event, PersonId, ProposalId,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    charter::{
+    governance::{
         GovernanceQuorums, OutsideWitness, PeopleChange, Person, Role, ServiceAccount, Witnessing,
     },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
@@ -117,14 +117,14 @@ fn answer_with(
 
 /// An institution whose policies wait before they come into force.
 fn book_with_policy_delay() -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.quorums.policy_delay_s = DELAY_S;
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.quorums.policy_delay_s = DELAY_S;
+    let ledger = TestLedger::new(governance);
     ledger.create_wallets().fund()
 }
 
 fn next_policy(ledger: &TestLedger) -> Policy {
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
@@ -135,8 +135,8 @@ fn without_exchange(ledger: &TestLedger) -> Policy {
     policy
 }
 
-fn charter_in_force(ledger: &TestLedger) -> &strongroom_domain::charter::CharterInForce {
-    ledger.state.charter.in_force().unwrap()
+fn active_governance(ledger: &TestLedger) -> &strongroom_domain::governance::ActiveGovernance {
+    ledger.state.governance.in_force().unwrap()
 }
 
 /// A log with every event of governance.
@@ -170,12 +170,12 @@ fn a_quorum_changes_peoples_rights() {
     let mut ledger = TestLedger::with_officers();
     change(&mut ledger, 1, PeopleChange::Enrol(person(EVA, &[Role::Approver], &["treasury"])));
     assert!(
-        !charter_in_force(&ledger).groups()[&label("treasury")].contains(&EVA),
+        !active_governance(&ledger).groups()[&label("treasury")].contains(&EVA),
         "without a key"
     );
     let key = ApprovalKey::P256 { key: point(5) };
     change(&mut ledger, 2, PeopleChange::AddKey { person: EVA, key });
-    assert!(charter_in_force(&ledger).groups()[&label("treasury")].contains(&EVA));
+    assert!(active_governance(&ledger).groups()[&label("treasury")].contains(&EVA));
     let roles = BTreeSet::from([Role::Viewer]);
     change(&mut ledger, 3, PeopleChange::RemoveKey { person: EVA, key: point(5) });
     let groups = BTreeSet::new();
@@ -184,37 +184,37 @@ fn a_quorum_changes_peoples_rights() {
         4,
         PeopleChange::ChangeRights { person: EVA, roles: roles.clone(), groups },
     );
-    assert_eq!(charter_in_force(&ledger).people[&EVA].roles, roles);
+    assert_eq!(active_governance(&ledger).people[&EVA].roles, roles);
     change(&mut ledger, 5, PeopleChange::Invite { person: EVA, invitation: Digest([7; 32]) });
-    assert_eq!(charter_in_force(&ledger).people[&EVA].invitation, Some(Digest([7; 32])));
+    assert_eq!(active_governance(&ledger).people[&EVA].invitation, Some(Digest([7; 32])));
     let machine = machine(&[Role::Initiator]);
     change(&mut ledger, 6, PeopleChange::EnrolMachine(machine));
-    assert!(charter_in_force(&ledger).may(BOT, &[Role::Initiator]).is_ok());
+    assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_ok());
     change(&mut ledger, 7, PeopleChange::RemoveMachine { machine: BOT });
-    assert!(charter_in_force(&ledger).may(BOT, &[Role::Initiator]).is_err());
+    assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_err());
     change(&mut ledger, 8, PeopleChange::Remove { person: EVA });
-    assert!(!charter_in_force(&ledger).people.contains_key(&EVA));
+    assert!(!active_governance(&ledger).people.contains_key(&EVA));
     assert_eq!(ledger.state.proposals[&proposal_id(8)].name(), "fulfilled");
 }
 
 #[test]
 fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     let mut ledger = TestLedger::with_officers();
-    let founded = charter_in_force(&ledger).witnessing.clone();
-    let signers = charter_in_force(&ledger).signers.len();
+    let founded = active_governance(&ledger).witnessing.clone();
+    let signers = active_governance(&ledger).signers.len();
     let mut more = founded.clone();
     let name = "witness.example/three".to_owned();
     let key = public(&witness_key_of(9));
     more.outside.push(OutsideWitness { name, key, ..founded.outside[0].clone() });
     change(&mut ledger, 1, PeopleChange::ChangeWitnesses(more.clone()));
-    assert_eq!(charter_in_force(&ledger).witnesses(), signers + 3);
+    assert_eq!(active_governance(&ledger).witnesses(), signers + 3);
     refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), ErrorCode::PeopleChange);
     // A signer's key would count twice.
     more.outside[0].key = public(&witness_key_of(1));
-    refused(&ledger, PeopleChange::ChangeWitnesses(more), ErrorCode::CharterInvalid);
+    refused(&ledger, PeopleChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..founded };
     change(&mut ledger, 2, PeopleChange::ChangeWitnesses(signers_only));
-    assert_eq!(charter_in_force(&ledger).witnesses(), signers);
+    assert_eq!(active_governance(&ledger).witnesses(), signers);
 }
 
 pub(crate) fn new_log_keys() -> PeopleChange {
@@ -226,7 +226,7 @@ pub(crate) fn new_log_keys() -> PeopleChange {
 fn new_log_keys_give_the_log_its_next_name() {
     let mut ledger = TestLedger::with_officers();
     change(&mut ledger, 1, new_log_keys());
-    let verifier = charter_in_force(&ledger).log_verifier().unwrap();
+    let verifier = active_governance(&ledger).log_verifier().unwrap();
     assert_eq!(verifier.origin().as_str(), format!("strongroom/{LOG}/1"));
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     assert_eq!(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, new_log_keys());
@@ -235,7 +235,7 @@ fn new_log_keys_give_the_log_its_next_name() {
 #[test]
 fn both_log_keys_must_be_new_and_valid() {
     let ledger = TestLedger::with_officers();
-    let charter = charter_in_force(&ledger);
+    let governance = active_governance(&ledger);
     let ed25519 = public(&witness_key_of(9));
     let ml_dsa_44 = Bytes(vec![0x77; 1312]);
     let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, rule| {
@@ -243,12 +243,12 @@ fn both_log_keys_must_be_new_and_valid() {
         let log_key_ml_dsa_44 = ml_dsa_44.clone();
         refused(&ledger, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
     };
-    refuses(&charter.log_key, &ml_dsa_44, ErrorCode::PeopleChange);
-    refuses(&ed25519, &charter.log_key_ml_dsa_44, ErrorCode::PeopleChange);
-    refuses(&Bytes(vec![0; 31]), &ml_dsa_44, ErrorCode::CharterInvalid);
-    refuses(&ed25519, &Bytes(vec![0x77; 1311]), ErrorCode::CharterInvalid);
+    refuses(&governance.log_key, &ml_dsa_44, ErrorCode::PeopleChange);
+    refuses(&ed25519, &governance.log_key_ml_dsa_44, ErrorCode::PeopleChange);
+    refuses(&Bytes(vec![0; 31]), &ml_dsa_44, ErrorCode::GovernanceInvalid);
+    refuses(&ed25519, &Bytes(vec![0x77; 1311]), ErrorCode::GovernanceInvalid);
     // These are the keys of a witness and of an approver.
-    refuses(&public(&witness_key_of(1)), &ml_dsa_44, ErrorCode::CharterInvalid);
+    refuses(&public(&witness_key_of(1)), &ml_dsa_44, ErrorCode::GovernanceInvalid);
     refuses(&public(&key_of(ANN.0)), &ml_dsa_44, ErrorCode::ApprovalKeyInvalid);
 }
 
@@ -272,12 +272,12 @@ fn machine(roles: &[Role]) -> ServiceAccount {
 fn a_machine_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::GovernanceInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
         let machine =
             ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::CharterInvalid);
+        refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::GovernanceInvalid);
     }
     change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
     refused(&ledger, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), ErrorCode::PeopleChange);
@@ -322,7 +322,7 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let mut ledger = TestLedger::with_officers();
     let three = vec![Requirement { approvals: 3, group: label("treasury") }];
     let change_quorum = |policy: &[Requirement]| {
-        let quorums = charter_with_officers().quorums;
+        let quorums = governance_with_officers().quorums;
         PeopleChange::ChangeQuorums(GovernanceQuorums { policy: policy.to_vec(), ..quorums })
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
@@ -353,7 +353,7 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
         add(CAT, ApprovalKey::P256 { key: Bytes([vec![2], vec![0xff; 32]].concat()) }),
         wrong,
     );
-    refused(&ledger, add(OLA, passkey(1)), ErrorCode::CharterInvalid);
+    refused(&ledger, add(OLA, passkey(1)), ErrorCode::GovernanceInvalid);
     refused(&ledger, add(EVA, passkey(1)), ErrorCode::PeopleChange);
     refused(
         &ledger,
@@ -361,9 +361,9 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
         ErrorCode::PeopleChange,
     );
     let mut grouped = person(EVA, &[Role::Viewer], &["treasury"]);
-    refused(&ledger, PeopleChange::Enrol(grouped.clone()), ErrorCode::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(grouped.clone()), ErrorCode::GovernanceInvalid);
     grouped.roles.clear();
-    refused(&ledger, PeopleChange::Enrol(grouped), ErrorCode::CharterInvalid);
+    refused(&ledger, PeopleChange::Enrol(grouped), ErrorCode::GovernanceInvalid);
     refused(
         &ledger,
         PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])),
@@ -412,7 +412,7 @@ fn passkeys_and_tokens_can_approve_too() {
     let signature: Signature = secret(4).sign(text.as_bytes());
     let evidence = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
     ledger.execute(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
-    assert!(!charter_in_force(&ledger).people.contains_key(&COM));
+    assert!(!active_governance(&ledger).people.contains_key(&COM));
 }
 
 #[test]
@@ -534,8 +534,8 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     assert_eq!(vetoed.state.proposals[&proposal_id(1)].name(), "vetoed");
     ledger.wait(1);
     ledger.execute(enact.clone()).unwrap();
-    assert_eq!(charter_in_force(&ledger).policy.version, 2);
-    assert!(charter_in_force(&ledger).policy.destinations.is_empty());
+    assert_eq!(active_governance(&ledger).policy.version, 2);
+    assert!(active_governance(&ledger).policy.destinations.is_empty());
     ledger.refused(enact, ErrorCode::ProposalNotOpen);
     ledger.refused(veto(OLA), ErrorCode::ProposalNotOpen);
 }
@@ -569,7 +569,7 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
-    assert!(charter_in_force(&ledger).policy.destinations.is_empty());
+    assert!(active_governance(&ledger).policy.destinations.is_empty());
 }
 
 #[test]
@@ -581,7 +581,7 @@ fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
-    assert_eq!(charter_in_force(&ledger).policy.version, 1);
+    assert_eq!(active_governance(&ledger).policy.version, 1);
 }
 
 #[test]
@@ -591,7 +591,7 @@ fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
     let tighten = |officer| Command::TightenPolicy { policy: policy.clone(), person: officer };
     ledger.refused(tighten(ANN), ErrorCode::RoleMissing);
     ledger.execute(tighten(OLA)).unwrap();
-    assert_eq!(charter_in_force(&ledger).policy.version, 2);
+    assert_eq!(active_governance(&ledger).policy.version, 2);
     let mut looser = next_policy(&ledger);
     looser.destinations = founding_policy().destinations;
     ledger
@@ -612,7 +612,7 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     policy.rules.push(PolicyRule { id, scope, demand: Approvals { require }.into() });
     let command = propose(&ledger, 1, Subject::PolicyChange(policy.clone()));
     ledger.refused(command, ErrorCode::GovernanceTooWeak);
-    let mut strict = charter_with_officers().quorums;
+    let mut strict = governance_with_officers().quorums;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
     change(&mut ledger, 2, PeopleChange::ChangeQuorums(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
@@ -701,7 +701,7 @@ fn an_edition_is_never_taken_back() {
 #[test]
 fn an_unknown_edition_can_be_proposed_but_not_begun() {
     let mut ledger = TestLedger::with_officers();
-    let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
+    let edition = strongroom_domain::governance::NEWEST_EDITION + 1;
     ledger.execute(people(&ledger, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::Edition);

@@ -72,16 +72,16 @@ fn no_two_wallets_in_use_have_the_same_label() {
 
 #[test]
 fn a_signer_has_the_label_that_its_founders_signed() {
-    let mut charter = charter_with_officers();
-    let first = &mut charter.signers[0];
+    let mut governance = governance_with_officers();
+    let first = &mut governance.signers[0];
     first.label = Some(label("Zurich 1"));
     let signer = LabelTarget::Signer(first.id);
-    let mut ledger = TestLedger::new(charter.clone());
+    let mut ledger = TestLedger::new(governance.clone());
     assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
     ledger.refused(change_label(signer, "Geneva"), ErrorCode::LabelState);
-    charter.signers[1].label = Some(label("Zurich 1"));
-    let twice = Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]));
-    TestLedger::empty().refused(twice, ErrorCode::CharterInvalid);
+    governance.signers[1].label = Some(label("Zurich 1"));
+    let twice = Command::Found(founded(governance, &[ANN, BEN, CAT, DAN]));
+    TestLedger::empty().refused(twice, ErrorCode::GovernanceInvalid);
 }
 
 #[test]

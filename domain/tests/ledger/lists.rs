@@ -13,10 +13,10 @@ use crate::{
 };
 use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Digest, ErrorCode, Timestamp,
-    charter::ServiceAccountSignature,
     clearance::{Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     deposit::{Deposit, DepositSeen, WithheldOutcome},
+    governance::ServiceAccountSignature,
     lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
     proposal::{AcceptList, Subject, Withhold},

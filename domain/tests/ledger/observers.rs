@@ -21,12 +21,11 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
-    Intent, LogId, Network, PersonId, RecordedEntry, Timestamp, Token,
-    charter::{GovernanceQuorums, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
-    check_deposit_observed,
+    Intent, LogId, Network, PersonId, RecordedEntry, Timestamp, Token, check_deposit_observed,
     clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
     fact_content,
+    governance::{GovernanceQuorums, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     key::{CeremonyPlan, Protocol},
     missing_observers,
     observation::{ChainFact, MAX_FACTS, Observation},
@@ -80,13 +79,13 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
             PeopleChange::EnrolMachine(machine(observer, &[Role::Observer])),
         );
     }
-    let charter = ledger.state.charter.in_force().unwrap().clone();
-    if !charter.people.contains_key(&COM) {
+    let governance = ledger.state.governance.in_force().unwrap().clone();
+    if !governance.people.contains_key(&COM) {
         change(&mut ledger, 0xd4, PeopleChange::Enrol(person(COM, &[Role::Compliance], &[])));
     }
-    if charter.quorums.compliance.is_empty() {
-        let compliance = charter.quorums.people.clone();
-        let quorums = GovernanceQuorums { compliance, ..charter.quorums };
+    if governance.quorums.compliance.is_empty() {
+        let compliance = governance.quorums.people.clone();
+        let quorums = GovernanceQuorums { compliance, ..governance.quorums };
         change(&mut ledger, 0xd5, PeopleChange::ChangeQuorums(quorums));
     }
     let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
@@ -789,12 +788,12 @@ fn a_policy_demands_no_more_observers_than_are_enrolled() {
 
 #[test]
 fn the_first_policy_can_require_an_observer_in_advance() {
-    let mut text = charter();
+    let mut text = governance();
     text.policy.rules.push(observer_rule("observed", 1));
     text.policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
     let mut ledger = TestLedger::new(text);
     let to_enroll =
-        |ledger: &TestLedger| ledger.state.charter.in_force().unwrap().observers_to_enroll();
+        |ledger: &TestLedger| ledger.state.governance.in_force().unwrap().observers_to_enroll();
     assert_eq!(to_enroll(&ledger), 1);
     let more = policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.rules.push(observer_rule("by-more", 2));
@@ -820,10 +819,10 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
     let roles = [Role::Observer].into();
     let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
-        (PeopleChange::Enrol(person(FIRST, &[Role::Observer], &[])), ErrorCode::CharterInvalid),
+        (PeopleChange::Enrol(person(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
             PeopleChange::ChangeRights { person: AUDITOR, roles, groups: BTreeSet::new() },
-            ErrorCode::CharterInvalid,
+            ErrorCode::GovernanceInvalid,
         ),
         (PeopleChange::EnrolMachine(initiator), ErrorCode::RoleSeparation),
     ] {

@@ -12,10 +12,10 @@ use strongroom_domain::{
 const DAY: u64 = 86_400;
 
 fn book_with_rule(rule: PolicyRule) -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.policy.rules.push(rule);
-    charter.quorums.policy = quorum(3, "treasury");
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.policy.rules.push(rule);
+    governance.quorums.policy = quorum(3, "treasury");
+    let ledger = TestLedger::new(governance);
     ledger.create_wallets().fund()
 }
 

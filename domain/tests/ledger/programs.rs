@@ -6,7 +6,7 @@ use crate::{bookings, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
     Amount, Command, ErrorCode, PersonId, ProposalId,
     approval_key::ApprovalKey,
-    charter::{PeopleChange, Person, Role},
+    governance::{PeopleChange, Person, Role},
     policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},
     proposal::Subject,
     statement::Answer,
@@ -128,6 +128,6 @@ fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
         Person { approval_keys: vec![key], ..usual() },
     ] {
         let enrol = people(&ledger, PeopleChange::Enrol(wrong));
-        ledger.refused(enrol, ErrorCode::CharterInvalid);
+        ledger.refused(enrol, ErrorCode::GovernanceInvalid);
     }
 }

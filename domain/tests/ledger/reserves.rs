@@ -355,9 +355,9 @@ fn totals_are_hidden_only_if_wallets_hold_what_clients_are_owed() {
 
 /// A log whose policy has opened an epoch.
 pub(crate) fn scheduled() -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.policy.reserves_every_s = Some(86_400);
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.policy.reserves_every_s = Some(86_400);
+    let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
     ledger.execute(Command::OpenReserves).unwrap();
     ledger

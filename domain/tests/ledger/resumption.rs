@@ -5,7 +5,7 @@
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
     Command, Digest, ErrorCode, PersonId, Position,
-    charter::{LogResumed, ResumptionSignature},
+    governance::{LogResumed, ResumptionSignature},
     statement,
 };
 
@@ -28,7 +28,7 @@ fn a_log_goes_on_under_another_origin() {
     for number in 1..=2 {
         let certificate = ledger.certificate(number, &[ANN, CAT]);
         ledger.execute(Command::ResumeLog(certificate)).unwrap();
-        let standing = ledger.state.charter.in_force().unwrap();
+        let standing = ledger.state.governance.in_force().unwrap();
         assert_eq!(standing.origin(), format!("strongroom/{LOG}/{number}"));
     }
     let account = LTC_ACCOUNT;
@@ -92,7 +92,7 @@ fn a_number_that_was_given_up_is_not_used_again() {
     }
     let certificate = ledger.certificate(4, &[ANN, BEN]);
     ledger.execute(Command::ResumeLog(certificate)).unwrap();
-    assert!(ledger.state.charter.in_force().unwrap().origin().ends_with("/4"));
+    assert!(ledger.state.governance.in_force().unwrap().origin().ends_with("/4"));
 }
 
 #[test]

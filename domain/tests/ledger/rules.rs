@@ -27,10 +27,10 @@ fn two_a_day() -> PolicyRule {
 
 /// An institution whose policy has these further rules.
 fn book_with_rules(rules: impl IntoIterator<Item = PolicyRule>) -> TestLedger {
-    let mut charter = charter_with_officers();
-    charter.policy.rules.extend(rules);
-    charter.quorums.policy = quorum(3, "treasury");
-    let ledger = TestLedger::new(charter);
+    let mut governance = governance_with_officers();
+    governance.policy.rules.extend(rules);
+    governance.quorums.policy = quorum(3, "treasury");
+    let ledger = TestLedger::new(governance);
     ledger.create_wallets().fund()
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn refused_by(events: &[Event], rule: ErrorCode, id: &str) {
 }
 
 pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -> Command {
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     change(&mut policy);
     Command::TightenPolicy { policy, person: OLA }
@@ -278,7 +278,7 @@ fn a_longer_time_lock_counts_for_transfers_approved_before() {
 #[test]
 fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     let mut ledger = book_with_rules([]);
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     let network = Network::LITECOIN_REGTEST;
     let to = address("rltc1qnew");
     policy.version += 1;

@@ -11,9 +11,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Command, Digest, ErrorCode, KeyId, LogId,
-    charter::{PeopleChange, Role},
-    check_programs,
+    Bytes, Command, Digest, ErrorCode, KeyId, LogId, check_programs,
+    governance::{PeopleChange, Role},
     key::CeremonyPlan,
     planned_change,
     proposal::Subject,
@@ -158,7 +157,7 @@ fn approvers_are_warned_if_no_signer_is_left() {
 #[test]
 fn a_quarantined_signer_cannot_change_the_statement() {
     let officer = person(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[], |charter| charter.people.push(officer));
+    let mut ledger = institution(&[], |governance| governance.people.push(officer));
     for n in 1..=4 {
         ledger.execute(reach(&ledger, n)).unwrap();
     }

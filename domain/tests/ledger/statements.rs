@@ -14,10 +14,10 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
     PersonId, Position,
     approval_key::ApprovalKey,
-    charter::{
-        CharterText, GovernanceQuorums, PeopleChange, Person, Resumption, Role, ServiceAccount,
-    },
     freeze::{self, FreezeScope},
+    governance::{
+        GovernanceConfig, GovernanceQuorums, PeopleChange, Person, Resumption, Role, ServiceAccount,
+    },
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, FeeCap, Policy, PolicyRule, RuleEffect, Scope, Visits},
     proposal::{
@@ -37,7 +37,7 @@ fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
 }
 
 fn next(ledger: &TestLedger) -> Policy {
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
@@ -163,7 +163,7 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
         ..quorums(2, "treasury")
     };
     let roles = [Role::Approver, Role::Officer].into();
-    let mut witnessing = charter_with_officers().witnessing;
+    let mut witnessing = governance_with_officers().witnessing;
     witnessing.outside[0].key = public(&witness_key_of(9));
     vec![
         PeopleChange::Enrol(eva),
@@ -251,16 +251,16 @@ fn the_statement_about_a_proof_of_reserves_says_what_it_shows() {
 }
 
 #[test]
-fn the_founding_statement_has_every_word_of_the_charter() {
-    same_text("founding.v1.txt", &statement::founding(&charter_with_officers()));
+fn the_founding_statement_has_every_word_of_the_governance_config() {
+    same_text("founding.v1.txt", &statement::founding(&governance_with_officers()));
 }
 
 /// A network and its test network have the same units. The text must tell them apart, because a
 /// founding signature covers nothing else.
 #[test]
-fn no_two_charters_read_alike() {
+fn no_two_governance_configs_read_alike() {
     let network = Network::LITECOIN;
-    let changes: [&dyn Fn(&mut CharterText); 22] = [
+    let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
         &|c| c.policy.bookings = quorum(2, "treasury"),
         &|c| c.policy.visits = Some(Visits::USUAL),
         &|c| c.policy.reserves_every_s = Some(86_400),
@@ -292,9 +292,9 @@ fn no_two_charters_read_alike() {
         &|c| c.policy.prices = None,
     ];
     for (n, change) in changes.into_iter().enumerate() {
-        let mut other = charter_with_officers();
+        let mut other = governance_with_officers();
         change(&mut other);
-        let original = statement::founding(&charter_with_officers());
+        let original = statement::founding(&governance_with_officers());
         assert_ne!(statement::founding(&other), original, "change {n}");
     }
 }
@@ -329,6 +329,6 @@ fn a_statement_is_printable_ascii() {
     let mut ledger = TestLedger::with_officers();
     let policy = next(&ledger);
     let text = asks(&mut ledger, Subject::PolicyChange(policy));
-    let text = text + &statement::founding(&charter_with_officers());
+    let text = text + &statement::founding(&governance_with_officers());
     assert!(text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)));
 }

@@ -11,7 +11,7 @@ use crate::{
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp,
-    charter::ServiceAccountSignature,
+    governance::ServiceAccountSignature,
     statement,
     subjects::{
         self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, JournalSealed, Purpose,

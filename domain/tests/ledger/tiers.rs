@@ -5,7 +5,7 @@
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
     Command, ErrorCode, KeyId, Network, ProposalId, Refusal, SignerId, WalletId,
-    charter::{CharterText, SignerChange, SignerConnectivity},
+    governance::{GovernanceConfig, SignerChange, SignerConnectivity},
     key::{Joining, KeyChange},
     proposal::Subject,
     wallet::Tier,
@@ -21,13 +21,16 @@ fn proposal_id(n: u128) -> ProposalId {
 
 /// An institution in which these signers have no network. It has four signers and two outside
 /// witnesses.
-pub(crate) fn institution(offline: &[u8], change: impl FnOnce(&mut CharterText)) -> TestLedger {
-    let mut charter = charter();
+pub(crate) fn institution(
+    offline: &[u8],
+    change: impl FnOnce(&mut GovernanceConfig),
+) -> TestLedger {
+    let mut governance = governance();
     for n in offline {
-        charter.signers[usize::from(*n) - 1].link = SignerConnectivity::Offline;
+        governance.signers[usize::from(*n) - 1].link = SignerConnectivity::Offline;
     }
-    change(&mut charter);
-    TestLedger::new(charter)
+    change(&mut governance);
+    TestLedger::new(governance)
 }
 
 fn create(wallet: WalletId, key: KeyId, tier: Tier) -> Command {
@@ -132,24 +135,24 @@ fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
         plan.threshold = 3;
         plan
     };
-    let mut ledger = institution(&[1, 2], |charter| charter.witnessing.outside.clear());
+    let mut ledger = institution(&[1, 2], |governance| governance.witnessing.outside.clear());
     ledger.refused(ledger.ask_multisig(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
     let mut ledger = institution(&[1, 2], |_| ());
     ledger.execute(ledger.ask_multisig(plan(), 0, proposal_id(1))).unwrap();
-    let standing = ledger.state.charter.in_force().unwrap();
+    let standing = ledger.state.governance.in_force().unwrap();
     assert_eq!((standing.witnesses(), standing.cosignatures(ledger.state.overlap(KEY))), (4, 4));
 }
 
 #[test]
 fn an_offline_signer_never_becomes_a_connected_one() {
     let mut ledger = institution(&[1], |_| ());
-    let offline = ledger.state.charter.in_force().unwrap().signers[&signer(1)].clone();
+    let offline = ledger.state.governance.in_force().unwrap().signers[&signer(1)].clone();
     let mut connected = offline.clone();
     connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
     for (enrolment, rule) in
-        [(connected, ErrorCode::SignerState), (renamed, ErrorCode::CharterInvalid)]
+        [(connected, ErrorCode::SignerState), (renamed, ErrorCode::GovernanceInvalid)]
     {
         let subject = Subject::Signers(SignerChange::Enrol(enrolment));
         let proposal = proposal_id(1);

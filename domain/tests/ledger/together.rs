@@ -13,7 +13,7 @@ use crate::{
 use strongroom_domain::{
     Command, ErrorCode, Event, MAX_TOGETHER, PersonId, ProposalId,
     approval_key::VoteEvidence,
-    charter::PeopleChange,
+    governance::PeopleChange,
     proposal::{ProposalEvent, Subject},
     statement::Answer,
     statement_together, why_left_out,

@@ -12,7 +12,7 @@ use crate::{
 };
 use strongroom_domain::{
     Bytes, Command, Digest, ErrorCode, Refusal,
-    charter::Role,
+    governance::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
     signer::{Quarantined, SignerBuild, Visited},
@@ -44,7 +44,7 @@ fn signed(mut visited: Visited) -> Visited {
 /// An institution whose first signer is offline, with one recorded visit.
 pub(crate) fn recorded() -> TestLedger {
     let officer = person(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[1], |charter| charter.people.push(officer));
+    let mut ledger = institution(&[1], |governance| governance.people.push(officer));
     let first = visited(&ledger, 1);
     ledger.execute(Command::RecordVisit(first)).unwrap();
     ledger

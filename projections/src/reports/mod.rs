@@ -2,7 +2,6 @@
 
 mod accounts;
 mod balances;
-mod charter;
 mod clearances;
 mod clients;
 mod counterparties;
@@ -13,6 +12,7 @@ mod differences;
 mod entries;
 mod erasures;
 mod freezes;
+mod governance;
 mod keys;
 mod lists;
 mod name_requests;
@@ -28,7 +28,6 @@ mod wallets;
 
 pub use accounts::{ACCOUNTS, HOLDS, SIDES};
 pub use balances::BALANCES;
-pub use charter::CHARTER;
 pub use clearances::CLEARANCES;
 pub use clients::CLIENTS;
 pub use counterparties::COUNTERPARTIES;
@@ -39,6 +38,7 @@ pub use differences::DIFFERENCES;
 pub use entries::ENTRIES;
 pub use erasures::ERASURES;
 pub use freezes::FREEZES;
+pub use governance::GOVERNANCE;
 pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
 pub use lists::LISTS;
 pub use name_requests::NAME_REQUESTS;
@@ -61,7 +61,7 @@ pub const FORMAT: i32 = 24;
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static REPORTS: &[&Projection] = &[
     &ENTRIES,
-    &CHARTER,
+    &GOVERNANCE,
     &POLICIES,
     &CLIENTS,
     &ACCOUNTS,

@@ -2,7 +2,7 @@
 
 use crate::{Column, Projection};
 use serde_json::{Value, json};
-use strongroom_domain::{Event, charter::CharterEvent, policy::Policy};
+use strongroom_domain::{Event, governance::GovernanceEvent, policy::Policy};
 
 pub static POLICIES: Projection = Projection {
     name: "policies",
@@ -30,17 +30,19 @@ pub static POLICIES: Projection = Projection {
 
 /// Returns the policy that an event puts into force, with the cells `proposal` and `officer`.
 pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
-    let Event::Charter(event) = event else { return None };
+    let Event::Governance(event) = event else { return None };
     match event {
-        CharterEvent::Founded(founded) => Some((&founded.charter.policy, Value::Null, Value::Null)),
-        CharterEvent::PolicyChanged(changed) => {
+        GovernanceEvent::Founded(founded) => {
+            Some((&founded.governance.policy, Value::Null, Value::Null))
+        }
+        GovernanceEvent::PolicyChanged(changed) => {
             Some((&changed.policy, json!(changed.proposal), Value::Null))
         }
-        CharterEvent::PolicyTightened(tightened) => {
+        GovernanceEvent::PolicyTightened(tightened) => {
             Some((&tightened.policy, Value::Null, json!(tightened.person)))
         }
-        CharterEvent::PeopleChanged(_)
-        | CharterEvent::SignersChanged(_)
-        | CharterEvent::LogResumed(_) => None,
+        GovernanceEvent::PeopleChanged(_)
+        | GovernanceEvent::SignersChanged(_)
+        | GovernanceEvent::LogResumed(_) => None,
     }
 }

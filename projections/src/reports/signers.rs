@@ -4,7 +4,7 @@ use crate::{Column, FoldError, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
-    charter::{CharterEvent, SignerChange},
+    governance::{GovernanceEvent, SignerChange},
     labels::LabelTarget,
     signer::{SignerBuild, SignerEvent as E},
 };
@@ -55,17 +55,17 @@ pub static SIGNERS: Projection = Projection {
         )
         .optional()
         .computed(
-            "SELECT listed.value FROM charter, json_each(charter.programs) AS listed
+            "SELECT listed.value FROM governance, json_each(governance.programs) AS listed
                  WHERE listed.key = signers.program",
         ),
         Column::boolean(
             "admitted",
-            "Whether the charter lists the signer's program, or lists none. Otherwise the signer \
+            "Whether the governance configuration lists the signer's program, or lists none. Otherwise the signer \
              gets no new work.",
         )
         .computed(
             "SELECT count(*) = 0 OR total(listed.key = signers.program) > 0
-             FROM charter, json_each(charter.programs) AS listed",
+             FROM governance, json_each(governance.programs) AS listed",
         ),
         Column::text(
             "hsm",
@@ -84,7 +84,7 @@ pub static SIGNERS: Projection = Projection {
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Event::Charter(CharterEvent::SignersChanged(changed)) = happened.event {
+    if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = happened.event {
         return match &changed.change {
             SignerChange::Retire { signer } => rows.update(&[signer], json!({ "retired": true })),
             // The same entry has `Enrolled`, which adds the row.

@@ -3,7 +3,7 @@
 use crate::questions::{four_transfers, read_model, row};
 use serde_json::json;
 use strongroom_chains_testkit::{Steps as _, ids::signer};
-use strongroom_domain::{Digest, charter::PeopleChange, proposal::Subject, signer::SignerBuild};
+use strongroom_domain::{Digest, governance::PeopleChange, proposal::Subject, signer::SignerBuild};
 use strongroom_projections::SIGNERS;
 
 #[tokio::test]

@@ -19,9 +19,9 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, CAT, CLIENT, MAKER},
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
-    Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projection, Projections,
-    REFUSALS, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
+    ACCOUNTS, ADDRESSES, ATTEMPTS, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES, Filter,
+    GOVERNANCE, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projection,
+    Projections, REFUSALS, RESERVES, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
 
@@ -221,7 +221,7 @@ async fn keys_signers_addresses_and_deposits_are_listed() {
     assert_eq!(rows(&projections, &ADDRESSES, Filter::equals("account", ETH.account())).len(), 1);
     let seen = rows(&projections, &DEPOSITS, Filter::equals("state", "confirming"));
     assert_eq!((seen.len(), seen[0].text("asset")), (1, "ethereum-dev/eth"));
-    assert_eq!(all_rows(&CHARTER)[0].position(), 1);
+    assert_eq!(all_rows(&GOVERNANCE)[0].position(), 1);
     assert_eq!(all_rows(&POLICIES)[0].get("policy"), &json!(standing_policy(&ledger)));
 }
 

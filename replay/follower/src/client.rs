@@ -33,7 +33,7 @@ pub type Sign = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 /// The identity that requests have.
 pub enum Identity {
     Token(SecretText),
-    /// A machine in the charter. It signs each request (RFC 9421).
+    /// A machine in the governance configuration. It signs each request (RFC 9421).
     Machine {
         id: PersonId,
         sign: Sign,

@@ -10,7 +10,7 @@ use std::{
     thread,
     time::Duration,
 };
-use strongroom_domain::{Digest, Head, RecordedEntry, State, charter::CharterInForce};
+use strongroom_domain::{Digest, Head, RecordedEntry, State, governance::ActiveGovernance};
 use strongroom_eventlog::{
     EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::RawEntry,
     leaf_hash,
@@ -212,7 +212,7 @@ impl<K: CopyStorage> Follower<K> {
         let note: Note = text.parse().map_err(|error: NoteError| bad(&error))?;
         let policy = self
             .log
-            .read(|state| state.charter.in_force().and_then(CharterInForce::witness_policy));
+            .read(|state| state.governance.in_force().and_then(ActiveGovernance::witness_policy));
         let policy = policy.map_err(|error| bad(&error))?;
         let checkpoint = policy.witnessed_checkpoint(&note).map_err(|error| bad(&error))?;
         let seen = checkpoint.head();

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     RecordedEntry, State, Timestamp, TransferId,
-    charter::{CharterInForce, Cosignatures},
+    governance::{ActiveGovernance, Cosignatures},
 };
 use strongroom_replay::{Fault, Finding, Verifier, ledger_account};
 use strongroom_secrets::hd::check_words;
@@ -62,7 +62,7 @@ impl AsOf {
             }
             _ => {}
         }
-        let charter = verifier.charter()?;
+        let governance = verifier.governance()?;
         let state_digest = verifier.state_digest()?;
         let json = output.json.then(|| to_json(&verifier)).transpose()?;
         output.print(&json, || {
@@ -72,11 +72,11 @@ impl AsOf {
             print_line(&format!("tree          {}:{}", tree.size, tree.root));
             // Custodians of an offline signer compare these words over the telephone, if its copy of the log ends here.
             print_line(&format!("check words   {}", check_words(&tree.root.0)));
-            print_line(&format!("origin        {}", charter.origin()));
-            print_line(&format!("edition       {}", charter.edition));
+            print_line(&format!("origin        {}", governance.origin()));
+            print_line(&format!("edition       {}", governance.edition));
             print_line(&format!("state digest  {state_digest}"));
             print_balances(&verifier);
-            print_charter(charter);
+            print_governance(governance);
             print_custody(state);
             warn_if_unpinned(&self.log.pins);
         });
@@ -86,7 +86,7 @@ impl AsOf {
 
 fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
     let state = verifier.state();
-    let charter = verifier.charter()?;
+    let governance = verifier.governance()?;
     let accounts = state.accounts.iter().filter_map(|(id, account)| {
         let claim = account.active().ok()?;
         Some(json!({
@@ -125,16 +125,16 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         "time": state.time,
         "tree": verifier.tree(),
         "state_digest": verifier.state_digest()?,
-        "origin": charter.origin(),
-        "edition": charter.edition,
+        "origin": governance.origin(),
+        "edition": governance.edition,
         "accounts": accounts.collect::<Vec<_>>(),
         "ledger": ledger.collect::<Vec<_>>(),
         "assets": verifier.books().assets(),
-        "policy": charter.policy,
-        "quorums": charter.quorums,
-        "people": charter.people.values().collect::<Vec<_>>(),
-        "witnessing": charter.witnessing,
-        "cosignatures": charter.cosignatures_by_threshold(),
+        "policy": governance.policy,
+        "quorums": governance.quorums,
+        "people": governance.people.values().collect::<Vec<_>>(),
+        "witnessing": governance.witnessing,
+        "cosignatures": governance.cosignatures_by_threshold(),
         "wallets": wallets.collect::<Vec<_>>(),
         "keys": keys.collect::<Vec<_>>(),
         "signers": signers.collect::<BTreeMap<_, _>>(),
@@ -178,20 +178,20 @@ fn print_balances(verifier: &Verifier) {
     }
 }
 
-fn print_charter(charter: &CharterInForce) {
-    print_line(&format!("\npolicy        version {}", charter.policy.version));
-    print_indented(&charter.policy);
-    print_line(&format!("\npeople        {}", charter.people.len()));
-    for person in charter.people.values() {
+fn print_governance(governance: &ActiveGovernance) {
+    print_line(&format!("\npolicy        version {}", governance.policy.version));
+    print_indented(&governance.policy);
+    print_line(&format!("\npeople        {}", governance.people.len()));
+    for person in governance.people.values() {
         let roles: Vec<_> = person.roles.iter().map(|role| role.name()).collect();
         let keys = person.approval_keys.len();
         print_line(&format!("  {} {} ({keys} approval keys)", person.id, roles.join(", ")));
     }
     print_line("\nquorums");
-    print_indented(&charter.quorums);
-    let witnessing = &charter.witnessing;
+    print_indented(&governance.quorums);
+    let witnessing = &governance.witnessing;
     print_line(&format!("\nwitnesses     every signer, {} outside", witnessing.outside.len()));
-    for Cosignatures { threshold, needed, spare } in charter.cosignatures_by_threshold() {
+    for Cosignatures { threshold, needed, spare } in governance.cosignatures_by_threshold() {
         print_line(&format!(
             "  keys with threshold {threshold} need {needed} cosignatures, {spare} may be missing"
         ));

@@ -58,9 +58,9 @@ fn print_receipt(proven: &Proven) {
 
 pub(crate) fn print_policy(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
     let verifier = log.walk_all(|_| Ok(()))?;
-    let charter = verifier.charter()?;
-    let policy = charter.witness_policy()?.to_string();
-    let result = serde_json::json!({ "origin": charter.origin(), "policy": policy });
+    let governance = verifier.governance()?;
+    let policy = governance.witness_policy()?.to_string();
+    let result = serde_json::json!({ "origin": governance.origin(), "policy": policy });
     output.print(&result, || print_line(policy.trim_end()));
     if log.pins.genesis.is_none() {
         let note = "NOTE without --genesis, this policy is only as trustworthy as the log's source";

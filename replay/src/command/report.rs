@@ -7,7 +7,7 @@ use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Digest, PersonId, Timestamp, approval_key::VoteEvidence as ApprovalEvidence,
-    charter::CharterInForce, statement,
+    governance::ActiveGovernance, statement,
 };
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
@@ -56,9 +56,9 @@ impl Report {
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(Finding::unreadable)?;
         let digest = report.write(&self.out).map_err(Finding::unreadable)?;
-        let charter = verifier.charter()?;
+        let governance = verifier.governance()?;
         let signed_by =
-            self.signature.as_deref().map(|path| person_who_signed(path, charter, digest));
+            self.signature.as_deref().map(|path| person_who_signed(path, governance, digest));
         let signed_by = signed_by.transpose()?;
         output.print(&serde_json::json!({ "sha256": digest, "signed_by": signed_by }), || {
             print_line(&format!("report        {}, SHA-256 {digest}", self.out.display()));
@@ -74,15 +74,15 @@ impl Report {
 /// Returns the person whose key signed the report.
 fn person_who_signed(
     path: &Path,
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     report: Digest,
 ) -> Result<PersonId, Finding> {
     let bytes = std::fs::read(path).map_err(Finding::unreadable)?;
     let signed: ReportSignature = serde_json::from_slice(&bytes).map_err(Finding::unreadable)?;
     let evidence = ApprovalEvidence::Signature { signature: signed.signature };
-    let people = charter.people.values();
+    let people = governance.people.values();
     let mut key_owners = people.filter(|person| person.approval_keys.contains(&signed.key));
-    let is_valid = signed.key.verify(&statement::evidence(charter.log, report), &evidence);
+    let is_valid = signed.key.verify(&statement::evidence(governance.log, report), &evidence);
     match key_owners.next() {
         Some(person) if is_valid => Ok(person.id),
         Some(_) => {
@@ -91,7 +91,7 @@ fn person_who_signed(
         // A signature has no date, so a key that was removed could have been stolen, and have signed since.
         None => Err(Finding::from_fault(
             Fault::BadSignature,
-            "nobody in the charter has this key at the end of this log: if it was removed after it signed, \
+            "nobody in the governance configuration has this key at the end of this log: if it was removed after it signed, \
              check an export from before its removal",
         )),
     }

@@ -23,7 +23,7 @@ pub(crate) struct Witness {
 #[derive(Subcommand)]
 enum Action {
     /// Create a key in a new file, and print its public half for a policy. With `--json`, also
-    /// print what a charter or a proposal needs
+    /// print what a governance configuration or a proposal needs
     Init {
         /// The new file, with mode 0600
         #[arg(long, value_name = "FILE")]

@@ -63,7 +63,7 @@ pub fn export_folder(source: Source, out: &Path, options: ExportOptions) -> Resu
     if segments.is_empty() {
         return Err(Finding::from_fault(
             Fault::Truncated,
-            "the log has no entries: expected a charter",
+            "the log has no entries: expected a genesis entry",
         ));
     }
     let manifest = Manifest {

@@ -22,7 +22,7 @@ pub enum WitnessKind {
 }
 
 impl WitnessKind {
-    /// The name in the file, and in charters.
+    /// The name in the file, and in governance configurations.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ed25519 => "ed25519",

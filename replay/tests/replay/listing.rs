@@ -6,8 +6,8 @@ use strongroom_chains::equivalent_addresses;
 use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{
     Address, Bytes, Command, Digest, PersonId,
-    charter::{Role, ServiceAccountSignature},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
+    governance::{Role, ServiceAccountSignature},
     lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
     statement,

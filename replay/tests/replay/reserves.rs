@@ -22,10 +22,10 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, PersonId, State, Token,
-    charter::{Role, ServiceAccountSignature},
     clearance::ScreeningCheck,
     deposit::DepositSeen,
     fact_content,
+    governance::{Role, ServiceAccountSignature},
     observation::{ChainFact, Observation},
     policy::{Cleared, RuleEffect},
     proposal::ProveReserves,

@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     Bytes, Command, Digest,
-    charter::{PeopleChange, Resumption},
+    governance::{PeopleChange, Resumption},
     proposal::Subject,
 };
 use strongroom_domain_testkit::{
@@ -126,8 +126,8 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
     append_missing(&SqliteLog::open(&lost).unwrap(), &abandoned).await;
     let (code, output) = run(&["diff", lost.to_str().unwrap(), log]);
     assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
-    assert!(output.contains("charter.log-resumed"), "{output}");
-    assert_eq!(find(&continued, "charter.log-resumed"), common);
+    assert!(output.contains("governance.log-resumed"), "{output}");
+    assert_eq!(find(&continued, "governance.log-resumed"), common);
 }
 
 #[tokio::test]
@@ -220,7 +220,7 @@ async fn replaced_keys_sign_for_no_later_entry() {
     ledger.pass_proposal(Subject::People(change));
     let dir = LogDir::new(&ledger).await;
     let pairs = dir.pairs();
-    let before = find(&pairs, "charter.people-changed");
+    let before = find(&pairs, "governance.people-changed");
     let renewed = Resumed { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
     let check = |keys: &LogKeys, size: usize| {
         let note = cosigned_for(keys, tree_head(&pairs[..size]), [1, 2, 3]);

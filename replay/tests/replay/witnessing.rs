@@ -136,7 +136,7 @@ async fn checkpoints_without_enough_valid_signatures_are_refused() {
 }
 
 #[tokio::test]
-async fn the_policy_command_prints_the_charters_witnesses() {
+async fn the_policy_command_prints_the_governance_witnesses() {
     let dir = LogDir::sample().await;
     let (exit_code, output) = run(&["policy", dir.log.to_str().unwrap()]);
     assert_eq!(exit_code, 0, "{output}");

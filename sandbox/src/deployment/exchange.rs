@@ -192,7 +192,7 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     desk.enact(policy);
 }
 
-/// Limits the charter's permit, and its rules that ask people on these networks, to destinations that are listed one by one.
+/// Limits the governance configuration's permit, and its rules that ask people on these networks, to destinations that are listed one by one.
 fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
     let asking_people = networks.map(|network| format!("amounts-{network}"));
     let mut narrowed = 0;
@@ -203,7 +203,10 @@ fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
             narrowed += 1;
         }
     }
-    assert_eq!(narrowed, 3, "the charter has a permit, and a rule for each network");
+    assert_eq!(
+        narrowed, 3,
+        "the governance configuration has a permit, and a rule for each network"
+    );
 }
 
 fn daily_limit(asset: Asset, units: u128) -> Value {

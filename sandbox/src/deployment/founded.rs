@@ -1,4 +1,4 @@
-//! An institution whose log has only its charter. To found one takes 30 commands, each with a slow
+//! An institution whose log has only its genesis entry. To found one takes 30 commands, each with a slow
 //! key derivation, so a test program does it once, and each test gets a copy of the files.
 
 use std::path::{Path, PathBuf};

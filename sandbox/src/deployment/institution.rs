@@ -1,4 +1,4 @@
-//! The people of an institution, and its charter. Strongroom's own commands create the keys,
+//! The people of an institution, and its governance configuration. Strongroom's own commands create the keys,
 //! passphrases and API tokens.
 
 use std::{
@@ -26,7 +26,7 @@ pub const APPROVERS: usize = 3;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Person {
     pub id: String,
-    /// The name in the charter's specification.
+    /// The name in the governance configuration's specification.
     pub name: String,
     pub token_file: PathBuf,
     /// Approvers have an approval key; the second path is that of its passphrase.
@@ -150,7 +150,7 @@ impl Person {
 }
 
 impl Institution {
-    /// Creates people, keys and tokens, and writes the charter as entry 1.
+    /// Creates people, keys and tokens, and writes the governance configuration as entry 1.
     pub(super) fn found(
         programs: &Programs,
         root: &Path,
@@ -176,7 +176,7 @@ impl Institution {
         let officer = Person::new(&people, "officer");
         let administrator = Person::new(&people, "administrator");
         let custodians = ["custodian-1", "custodian-2"].map(|name| Person::new(&people, name));
-        let spec = server.join("charter.toml");
+        let spec = server.join("governance.toml");
         let others = [
             (&initiator, "initiator"),
             (&auditor, "auditor"),
@@ -187,7 +187,7 @@ impl Institution {
         ];
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = people.join("draft.json");
-        let genesis = found_charter(programs, &config, &draft, &approvers);
+        let genesis = apply_genesis(programs, &config, &draft, &approvers);
         initiator.token(programs, &config, &["initiator"]);
         auditor.token(programs, &config, &["auditor"]);
         officer.token(programs, &config, &["officer"]);
@@ -199,20 +199,20 @@ impl Institution {
     }
 }
 
-/// Drafts the charter, lets each approver sign it, and begins the log with it. Returns the hash of the genesis leaf.
-fn found_charter(programs: &Programs, config: &Path, draft: &Path, approvers: &[Person]) -> String {
+/// Drafts the governance configuration, lets each approver sign it, and begins the log with it. Returns the hash of the genesis leaf.
+fn apply_genesis(programs: &Programs, config: &Path, draft: &Path, approvers: &[Person]) -> String {
     run(programs
         .server()
-        .args(["charter", "draft", "--config"])
+        .args(["genesis", "draft", "--config"])
         .arg(config)
         .arg("--out")
         .arg(draft));
     let mut command = programs.server();
-    command.args(["charter", "found", "--config"]).arg(config).arg("--draft").arg(draft);
+    command.args(["genesis", "found", "--config"]).arg(config).arg("--draft").arg(draft);
     for approver in approvers {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
         let mut sign = programs.cli();
-        sign.args(["charter", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
+        sign.args(["genesis", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
         // Signing needs no server.
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));
         command.arg(&signature);
@@ -228,7 +228,7 @@ pub const WAITS_ABOVE: u128 = 300_000_000;
 /// The delay in seconds.
 pub const WAITS_S: u64 = 20;
 
-/// Specifies the charter. The allowlist is empty; tests add destinations with approvals, as an
+/// Specifies the governance configuration. The allowlist is empty; tests add destinations with approvals, as an
 /// institution does.
 fn specification(
     others: &[(&Person, &str)],

@@ -7,14 +7,14 @@ use crate::regtest::process::{Process, free_port};
 
 /// A running witness that is not one of the signers.
 pub struct OutsideWitness {
-    /// Its name, algorithm and key, in the form of the charter.
+    /// Its name, algorithm and key, in the form of the governance configuration.
     pub enrolment: Value,
     _process: Process,
 }
 
 impl OutsideWitness {
     /// Starts the witness, and adds it to the server's configuration. The server uses it after its
-    /// next start, and once the charter names it.
+    /// next start, and once the governance configuration names it.
     pub fn start(deployment: &Deployment, name: &str) -> Self {
         let folder = deployment.root.join("outside-witness");
         std::fs::create_dir_all(&folder).expect("a folder");

@@ -86,7 +86,7 @@ impl ServerProcess {
     }
 
     /// Adds a signer to the configuration. The server connects to it after its next start, and once
-    /// the charter enrols it.
+    /// the governance configuration enrols it.
     pub fn reach(&self, signer: &SignerProcess) {
         self.add(&format!(
             "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\n",
@@ -95,7 +95,7 @@ impl ServerProcess {
     }
 
     /// Adds an outside witness to the configuration. The server uses it after its next start, and
-    /// once the charter names it.
+    /// once the governance configuration names it.
     pub fn ask_witness(&self, name: &str, url: &str) {
         self.add(&format!("\n[[witnesses]]\nname = {name:?}\nurl = {url:?}\n"));
     }

@@ -12,7 +12,7 @@ const SHARE_HOLDERS: usize = 3;
 
 /// A signer's process and configuration. It may be stopped.
 pub struct SignerProcess {
-    /// Its id in the charter.
+    /// Its id in the governance configuration.
     pub id: String,
     /// The folder with the configuration and the program's log.
     pub folder: PathBuf,

@@ -26,8 +26,8 @@ use strongroom_api::{
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, ErrorCode, PersonId, Refusal, SubjectId, TransferId, charter::Role,
-    clearance::ScreeningSubject, subjects::Purpose,
+    ClientId, Digest, ErrorCode, PersonId, Refusal, SubjectId, TransferId,
+    clearance::ScreeningSubject, governance::Role, subjects::Purpose,
 };
 use strongroom_service::clock;
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};

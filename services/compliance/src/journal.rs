@@ -23,7 +23,7 @@ pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 pub enum AccessLogEntry {
     /// Somebody read a subject's data, or a single record.
     Read { person: PersonId, description: String, purpose: Purpose },
-    /// A machine of the charter sent who a client or a payee is.
+    /// A machine of the governance configuration sent who a client or a payee is.
     Stored { machine: PersonId, subject: SubjectId, purpose: Purpose },
     /// This record was added to a case.
     Case(Digest),

@@ -11,7 +11,7 @@ use std::{
 };
 use strongroom_domain::{
     Address, State, Stream, Timestamp,
-    charter::Role,
+    governance::Role,
     lists::{ListRead, MAX_CHANGES},
     policy::{Label, ListRules},
 };
@@ -71,7 +71,7 @@ impl Job for Lists {
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Label> {
         match wakeup {
-            Wakeup::Entry(Stream::Charter | Stream::Lists) => self.items(),
+            Wakeup::Entry(Stream::Governance | Stream::Lists) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
         }
     }

@@ -18,8 +18,8 @@ use std::{
 };
 use strongroom_domain::{
     ClientId, Digest, State, Stream, SubjectId,
-    charter::Role,
     clients::ClientStatus,
+    governance::Role,
     policy::{ComplianceRules, Label, ListRules},
     subjects::Purpose,
 };
@@ -66,7 +66,7 @@ pub struct Match {
 }
 
 pub(crate) fn rules(state: &State) -> Option<&ComplianceRules> {
-    state.charter.in_force().ok()?.policy.compliance.as_ref()
+    state.governance.in_force().ok()?.policy.compliance.as_ref()
 }
 
 /// Reads the file of a list that the log names.

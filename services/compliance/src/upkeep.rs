@@ -15,8 +15,8 @@ use std::{
 };
 use strongroom_domain::{
     ClientId, Date, Digest, State, SubjectId, Timestamp,
-    charter::{Role, ServiceAccountSignature},
     clients::ClientStatus,
+    governance::{Role, ServiceAccountSignature},
     policy::Label,
     subjects::{
         BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred, ErasureReason,

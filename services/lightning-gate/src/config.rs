@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_chains::{ChainFamily as _, lightning::Lightning};
-use strongroom_domain::{Address, Network, charter::TlsPublicKey};
+use strongroom_domain::{Address, Network, governance::TlsPublicKey};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -9,7 +9,7 @@ use std::{
     path::PathBuf,
     process::ExitCode,
 };
-use strongroom_domain::charter::TlsPublicKey;
+use strongroom_domain::governance::TlsPublicKey;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
     IfExists, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
@@ -33,7 +33,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create the gate's TLS key, and show what the server and the charter need. It can be repeated
+    /// Create the gate's TLS key, and show what the server and the governance configuration need. It can be repeated
     Init {
         /// `gate.toml`
         config: PathBuf,

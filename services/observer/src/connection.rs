@@ -17,7 +17,7 @@ use std::{
 };
 use strongroom_domain::{
     Bytes, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
-    charter::ServiceAccountSignature,
+    governance::ServiceAccountSignature,
     observation::{ChainFact, Observation},
     statement,
 };
@@ -37,7 +37,7 @@ const NOBODY_FOLLOWS: &str = "nobody follows the log, because of a bug";
 /// How long the custody server has to show an entry that it says is in the log.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Where the custody server is, and who this server is in the charter.
+/// Where the custody server is, and who this server is in the governance configuration.
 pub struct ConnectionSettings {
     /// The folder of the copy of the log.
     pub data: PathBuf,
@@ -150,7 +150,7 @@ impl CustodyConnection {
         }
     }
 
-    /// This program's id in the charter.
+    /// This program's id in the governance configuration.
     pub fn machine(&self) -> PersonId {
         self.0.machine
     }
@@ -180,7 +180,7 @@ impl CustodyConnection {
 
     /// Returns the log's id, and who signs when. The signature is still missing.
     pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
-        let log = self.read(|state| state.charter.in_force().map(|charter| charter.log));
+        let log = self.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string()))?;
         let machine = self.0.machine;
         let at = self.now();

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
-use strongroom_domain::{Network, charter::Role};
+use strongroom_domain::{Network, governance::Role};
 use strongroom_rpc::{ChainNode, NodeConfig};
 use strongroom_secrets::{Sealer, Secret, make_private_folder, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
@@ -48,7 +48,7 @@ pub fn observe(config: &ObserverConfig) -> Result<()> {
     let log_watch = LogWatch::open(config, &read_secret(&config.passphrase_file)?)?;
     ensure!(
         log_watch.is_observer(),
-        "the charter doesn't give machine {} the role observer",
+        "the governance configuration doesn't give machine {} the role observer",
         config.machine
     );
     Runtime::new()?.block_on(observe_until_stopped(&log_watch))
@@ -110,8 +110,9 @@ impl<'a> LogWatch<'a> {
     fn is_observer(&self) -> bool {
         let id = self.config.machine;
         self.custody.read(|state| {
-            let charter = state.charter.in_force();
-            charter.is_ok_and(|charter| charter.observers().any(|machine| machine.id == id))
+            let governance = state.governance.in_force();
+            governance
+                .is_ok_and(|governance| governance.observers().any(|machine| machine.id == id))
         })
     }
 
@@ -128,7 +129,7 @@ impl<'a> LogWatch<'a> {
         if !self.is_observer() {
             tracing::warn!(
                 machine = %self.config.machine,
-                "the charter doesn't give this machine the role observer, so it can only raise alarms"
+                "the governance configuration doesn't give this machine the role observer, so it can only raise alarms"
             );
         }
         let settings = self.config.observer;

@@ -94,13 +94,13 @@ pub(super) fn start(
     Ok(Checkpoints::start(parts, worker))
 }
 
-/// The outside witnesses that are configured. The server asks only those that the charter names. So an
+/// The outside witnesses that are configured. The server asks only those that the governance configuration names. So an
 /// operator can configure a witness before a quorum adds it, and remove it later.
 fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>, ServeError> {
     let named: Vec<String> = bus.read(|state| {
-        let charter = state.charter.in_force().into_iter();
-        charter
-            .flat_map(|charter| &charter.witnessing.outside)
+        let governance = state.governance.in_force().into_iter();
+        governance
+            .flat_map(|governance| &governance.witnessing.outside)
             .map(|witness| witness.name.clone())
             .collect()
     });
@@ -109,7 +109,7 @@ fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>
     {
         tracing::warn!(
             witness = name,
-            "the charter names a witness that isn't configured: add it to [[witnesses]]"
+            "the governance configuration names a witness that isn't configured: add it to [[witnesses]]"
         );
     }
     let mut witnesses: Vec<Arc<dyn Witness>> = Vec::new();
@@ -117,7 +117,7 @@ fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>
         if !named.contains(&configured.name) {
             tracing::warn!(
                 witness = configured.name,
-                "a witness is configured that the charter doesn't name, so it isn't asked"
+                "a witness is configured that the governance configuration doesn't name, so it isn't asked"
             );
         }
         witnesses.push(Arc::new(HttpWitness::new(configured)?));

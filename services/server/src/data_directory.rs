@@ -16,7 +16,7 @@ use sha2::Sha256;
 use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
 use strongroom_domain::{
     Bytes, LogId, State,
-    charter::{CharterInForce, TlsPublicKey},
+    governance::{ActiveGovernance, TlsPublicKey},
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, IfExists, SealError, Sealer, Secret, write_durably};
@@ -31,7 +31,7 @@ const ML_DSA_KEY_CONTEXT: &str = "strongroom/log-key-ml-dsa-44/v1";
 const TLS_KEY: &str = "server-key.sealed";
 const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
 const IDENTITY: &str = "server.json";
-const KEYS_MISSING: &str = "this server lacks the log's keys that the charter names: copy them from the \
+const KEYS_MISSING: &str = "this server lacks the log's keys that the governance configuration names: copy them from the \
     data directory in which they were created, and start it again (docs/operate/new-keys.md)";
 /// A backup has the files with these extensions or names. So it has no cache, and no passphrase that somebody put here.
 const BACKED_UP_ENDINGS: [&str; 6] = ["seal", "sealed", "json", "pin", "checkpoint", "earlier"];
@@ -45,9 +45,9 @@ pub struct DataDirectory(PathBuf);
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
-    /// The log's public key (Ed25519), in hex. The charter contains it.
+    /// The log's public key (Ed25519), in hex. The governance configuration contains it.
     pub log_key: Bytes,
-    /// The log's second public key (ML-DSA-44), in hex. The charter contains it.
+    /// The log's second public key (ML-DSA-44), in hex. The governance configuration contains it.
     pub log_key_ml_dsa_44: Bytes,
     /// The server's key for TLS (Ed25519), in hex. Signers and the Lightning gate pin it.
     pub tls_public_key: TlsPublicKey,
@@ -240,7 +240,7 @@ fn create_ml_dsa_44_key() -> (Secret, Bytes) {
 
 /// The log's private keys. They sign its checkpoints, and the secrets of proofs of reserves follow from them.
 ///
-/// It has every key that was ever created for the log, and callers choose one by its public key in the charter. So
+/// It has every key that was ever created for the log, and callers choose one by its public key in the governance configuration. So
 /// the server uses new keys from the entry on that puts them in force, and has nothing else to record.
 pub struct OpenLogKeys {
     /// The seeds, one after the other.
@@ -275,9 +275,9 @@ impl OpenLogKeys {
         self.ed25519_seed(identity.log_key.as_slice()).is_ok()
     }
 
-    /// Fails unless these keys include those that the charter names.
+    /// Fails unless these keys include those that the governance configuration names.
     pub(crate) fn check(&self, state: &State) -> Result<(), String> {
-        let log = state.charter.in_force().and_then(CharterInForce::log_verifier);
+        let log = state.governance.in_force().and_then(ActiveGovernance::log_verifier);
         self.keys(&log.map_err(|refusal| refusal.reason)?).map(drop)
     }
 

@@ -31,8 +31,10 @@ pub enum ServeError {
     /// A setting, or a file that it names, can't be used. The text says which, and why.
     #[error("{0}")]
     Setting(String),
-    #[error("this log has no charter yet: create it with `strongroom-server charter found`")]
-    NoCharter,
+    #[error(
+        "this log has no governance configuration yet: create it with `strongroom-server genesis found`"
+    )]
+    NoGovernance,
     #[error(transparent)]
     OpenReadModel(#[from] strongroom_projections::OpenError),
     #[error(transparent)]

@@ -147,8 +147,8 @@ pub(super) fn start(
 fn epoch_secrets(bus: Bus, keys: Arc<OpenLogKeys>) -> impl Fn(u32) -> Result<[u8; 32], String> {
     move |epoch| {
         bus.read(|state| {
-            let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-            keys.epoch_secret(charter.log, &charter.log_key, epoch)
+            let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+            keys.epoch_secret(governance.log, &governance.log_key, epoch)
         })
     }
 }

@@ -53,7 +53,7 @@ use strongroom_api::{
     authorisation::{Authorisation, Settings},
     config::Config,
     rest::operations,
-    sign_in::{CharterFacts, Clock, CopiedPasskeys, SignIn, SignInParts},
+    sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
     Bus, LogClock,
@@ -155,8 +155,8 @@ impl Server {
         let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
         // Now, because nothing else uses the bus yet.
         snapshots.write_if_due(&bus).await;
-        if bus.read(|state| state.charter.in_force().is_err()) {
-            return Err(ServeError::NoCharter);
+        if bus.read(|state| state.governance.in_force().is_err()) {
+            return Err(ServeError::NoGovernance);
         }
         bus.read(|state| keys.check(state)).map_err(ServeError::Setting)?;
         let mut worker = Worker::new(&bus);
@@ -167,12 +167,12 @@ impl Server {
         let board = checkpoints::recall_board(&bus, &file).await?;
         recovery::require_complete_log(&config, &bus, &tls, &board).await?;
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
-        let charter_bus = bus.clone();
+        let governance_bus = bus.clone();
         let parts = SignInParts {
             program: ServiceKind::Custody,
             state: state.clone(),
             sealer,
-            charter: CharterFacts::new(move |look| charter_bus.read(look)),
+            governance: GovernanceView::new(move |look| governance_bus.read(look)),
             clock,
             has_served: directory.checkpoint().exists(),
         };

@@ -15,7 +15,7 @@ use strongroom_commands::{
     checkpoints::CheckpointCache,
     signers::{SignerClaim, SignerCopies},
 };
-use strongroom_domain::{SignerId, audit::VerifiedState, charter::CharterInForce};
+use strongroom_domain::{SignerId, audit::VerifiedState, governance::ActiveGovernance};
 use strongroom_eventlog::export::{ExportReader, ExportWriter};
 use strongroom_service::clock;
 use strongroom_store::{
@@ -44,10 +44,10 @@ pub enum LostEntriesError {
     )]
     OtherHistory { signer: SignerId, position: Position },
     #[error(
-        "the log has no charter, so the server doesn't know its signers: restore a backup first, \
+        "the log has no governance configuration, so the server doesn't know its signers: restore a backup first, \
          or add `--from` with a signer's log.jsonl"
     )]
-    NoCharter,
+    NoGovernance,
     #[error(
         "no signer answers, so nobody knows whether the log is complete: start them, and run \
          `strongroom-server ledger recover`"
@@ -63,9 +63,11 @@ pub enum LostEntriesError {
     Copy(#[from] CopyError),
 }
 
-/// Whether the log key that the charter names has signed the claim.
+/// Whether the log key that the governance configuration names has signed the claim.
 fn is_proven(bus: &Bus, claim: &SignerClaim) -> bool {
-    bus.read(|state| state.charter.in_force().is_ok_and(|charter| claim.signed.counts_for(charter)))
+    bus.read(|state| {
+        state.governance.in_force().is_ok_and(|governance| claim.signed.counts_for(governance))
+    })
 }
 
 /// Waits for the signers, and fails if one of them proves that the log lacks an entry. A server calls it before it appends
@@ -76,14 +78,14 @@ pub(super) async fn require_complete_log(
     tls: &TlsKey,
     board: &CheckpointCache,
 ) -> Result<(), ServeError> {
-    let charter = bus.read(|state| state.charter.in_force().ok().cloned());
-    let charter = charter.ok_or(ServeError::NoCharter)?;
+    let governance = bus.read(|state| state.governance.in_force().ok().cloned());
+    let governance = governance.ok_or(ServeError::NoGovernance)?;
     let newest_key = DataDirectory::open(&config.data)?.identity()?.log_key;
     for claim in SignerCopies::new(bus, tls, jobs::signer_endpoints(config)).claims().await {
         // The missing entries may have put the server's newest key in force, which gave the log a later name.
-        let is_later = claim.signed.name_number > charter.resumptions;
-        let is_ours = claim.signed.counts_for(&charter)
-            || (is_later && claim.signed.is_signed_by(charter.log, &newest_key));
+        let is_later = claim.signed.name_number > governance.resumptions;
+        let is_ours = claim.signed.counts_for(&governance)
+            || (is_later && claim.signed.is_signed_by(governance.log, &newest_key));
         if is_ours {
             // A checkpoint says nothing about the history under a later name.
             let checkpoint = board.newest().filter(|_| !is_later);
@@ -142,8 +144,8 @@ async fn recover_through(
     copies: &SignerCopies,
     progress: impl FnMut(Position),
 ) -> Result<(), LostEntriesError> {
-    let name_number = bus.read(|state| Some(state.charter.in_force().ok()?.resumptions));
-    let name_number = name_number.ok_or(LostEntriesError::NoCharter)?;
+    let name_number = bus.read(|state| Some(state.governance.in_force().ok()?.resumptions));
+    let name_number = name_number.ok_or(LostEntriesError::NoGovernance)?;
     let claims = tokio::time::timeout(ANSWER_TIMEOUT, copies.claims()).await;
     let log = bus.log();
     // The claims that are proven, but whose entries didn't come.
@@ -154,8 +156,8 @@ async fn recover_through(
         if !may_be_true || claim.signed.head.position <= log.head().position {
             continue;
         }
-        let charter = match download(path, bus, copies, &claim).await {
-            Ok(charter) => charter,
+        let governance = match download(path, bus, copies, &claim).await {
+            Ok(governance) => governance,
             Err(reason) => {
                 tracing::warn!(signer = %claim.signer, reason, "a signer's entries can't be used");
                 if is_proven(bus, &claim) {
@@ -168,7 +170,7 @@ async fn recover_through(
         append_export(entries, log.as_ref(), progress).await?;
         // These entries may have replaced the key that signed another claim.
         undelivered.retain(|(other, _)| {
-            other.signed.head != claim.signed.head && other.signed.counts_for(&charter)
+            other.signed.head != claim.signed.head && other.signed.counts_for(&governance)
         });
         break;
     }
@@ -177,14 +179,14 @@ async fn recover_through(
     })
 }
 
-/// Writes the missing entries to the file. Fails unless the server has signed the last of them. Returns the charter that
+/// Writes the missing entries to the file. Fails unless the server has signed the last of them. Returns the governance configuration that
 /// is in force after them.
 async fn download(
     path: &Path,
     bus: &Bus,
     copies: &SignerCopies,
     claim: &SignerClaim,
-) -> Result<CharterInForce, String> {
+) -> Result<ActiveGovernance, String> {
     let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let mut writer = ExportWriter::new(BufWriter::new(file));
     let log = bus.log();
@@ -193,10 +195,10 @@ async fn download(
     // The rules accept new log keys only with a quorum's approval, so a signer can't name a key of its own. The same key
     // may also have been replaced by these entries, and then it proves nothing any more.
     let audited = audit(log.as_ref(), path).await?;
-    let charter = audited.state().charter.in_force().map_err(|refusal| refusal.reason)?;
+    let governance = audited.state().governance.in_force().map_err(|refusal| refusal.reason)?;
     // Later names are tried first. With an invented one, a thief of replaced keys would come before the honest signers.
-    if claim.signed.name_number == charter.resumptions && claim.signed.counts_for(charter) {
-        return Ok(charter.clone());
+    if claim.signed.name_number == governance.resumptions && claim.signed.counts_for(governance) {
+        return Ok(governance.clone());
     }
     Err("the server has not signed the last of them".to_owned())
 }

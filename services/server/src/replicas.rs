@@ -4,7 +4,7 @@ use strongroom_commands::{
     Bus,
     worker::{Job, Next, StepError, Wait},
 };
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 
 /// The job. It runs only if the log's location has several hosts.
 pub(super) struct Replicas(pub(super) Bus);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::Digest;
-use strongroom_domain::charter::{Enrolment, LogPin, TlsPublicKey};
+use strongroom_domain::governance::{Enrolment, LogPin, TlsPublicKey};
 use strongroom_domain_testkit::names::clock;
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;

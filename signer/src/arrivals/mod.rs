@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Address, ErrorCode, Event, Network, ProposalId, RecordedEvent, Refusal, SignerId, State,
     Stream, Timestamp, TransferId, as_list,
-    charter::{CharterEvent, PolicyChanged, SignerChange},
+    governance::{GovernanceEvent, PolicyChanged, SignerChange},
     policy::MAX_WAIT_S,
     proposal::{Proposal, ProposalEvent, Subject},
     transfer::{Requested, Transfer, TransferEvent},
@@ -156,7 +156,7 @@ impl Arrivals {
                 let wait = self.record_waiting_time(WaitStart::Policy(id), happened, now);
                 self.waits.insert(WaitStart::Policy(id), wait);
             }
-            (_, Event::Charter(CharterEvent::PolicyChanged(changed))) => {
+            (_, Event::Governance(GovernanceEvent::PolicyChanged(changed))) => {
                 // Until a policy's delay is over by this signer's clock, no transaction is signed
                 // (`require_waited`). So only those are forgotten whose delay is certainly over.
                 let earliest_now = earliest_now(happened, now);
@@ -170,7 +170,7 @@ impl Arrivals {
             }
             // The quorum that added this signer knew the policy, and the other signers counted the
             // requests. But payments that wait must wait for this signer too.
-            (_, Event::Charter(CharterEvent::SignersChanged(changed))) => {
+            (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
                 if matches!(&changed.change, SignerChange::Enrol(signer) if signer.id == me) {
                     self.trust_dates_until(happened.head.position.get());
                 }
@@ -239,8 +239,8 @@ impl Arrivals {
         state: &State,
         now: Timestamp,
     ) {
-        let Ok(charter) = state.charter.in_force() else { return };
-        let since = &charter.destinations_since;
+        let Ok(governance) = state.governance.in_force() else { return };
+        let since = &governance.destinations_since;
         let is_on_allowlist = |(network, address): &(Network, Address)| {
             since.get(network).is_some_and(|addresses| addresses.contains_key(address))
         };

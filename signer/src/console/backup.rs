@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// The key's id
     #[arg(long)]
     key: KeyId,
-    /// The people who get a piece, by their ids in the charter and in the order of the pieces
+    /// The people who get a piece, by their ids in the governance configuration and in the order of the pieces
     #[arg(long, value_delimiter = ',', required = true)]
     officers: Vec<PersonId>,
     /// How many pieces restore the share
@@ -181,10 +181,10 @@ fn confirmation(
     epoch: u32,
 ) -> Result<BackedUp, Failure> {
     let state = opened.audited.state();
-    let charter = state.charter.in_force()?;
-    let strangers = |id: &&PersonId| !charter.people.contains_key(id);
+    let governance = state.governance.in_force()?;
+    let strangers = |id: &&PersonId| !governance.people.contains_key(id);
     if let Some(stranger) = arguments.officers.iter().find(strangers) {
-        return Err(format!("person {stranger} is not in the charter").into());
+        return Err(format!("person {stranger} is not in the governance configuration").into());
     }
     let mut backup = BackedUp {
         signer: opened.id(),
@@ -195,7 +195,7 @@ fn confirmation(
         commitment: commitment.to_vec(),
         signature: Bytes::default(),
     };
-    let text = statement::backup(charter.log, arguments.key, &backup);
+    let text = statement::backup(governance.log, arguments.key, &backup);
     backup.signature = opened.identity.sign_text(&text);
     // The log would refuse a wrong backup only after the officers have their pieces, for example if one of them has two.
     let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };

@@ -132,7 +132,7 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
         officers: typing::officers(backup, &pieces),
         signature: Bytes::default(),
     };
-    let log = opened.audited.state().charter.in_force()?.log;
+    let log = opened.audited.state().governance.in_force()?.log;
     let text = statement::drill(log, arguments.key, &drill);
     drill.signature = opened.identity.sign_text(&text);
     write_confirmation(&arguments.confirmation, &drill)?;

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
-use strongroom_domain::charter::{LogPin, TlsPublicKey};
+use strongroom_domain::governance::{LogPin, TlsPublicKey};
 use strongroom_secrets::{IfExists, Secret, make_private_folder, write_durably};
 use strongroom_signer::{
     identity::{ENROLMENT_FILE, Identity, check_name},
@@ -38,7 +38,7 @@ pub(crate) struct SetupArguments {
 
 #[derive(Args)]
 pub(crate) struct PinArguments {
-    /// The pin that `strongroom-server charter found` printed. Get it from the founders, not through the
+    /// The pin that `strongroom-server genesis found` printed. Get it from the founders, not through the
     /// server
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
     pin: Option<LogPin>,

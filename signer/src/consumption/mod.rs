@@ -17,7 +17,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, charter::LogResumed,
+    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, governance::LogResumed,
     protocol::SignedHead, wallet::ConflictKey,
 };
 

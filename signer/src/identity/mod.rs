@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, SignerId,
-    charter::{self, TlsPublicKey},
+    governance::{self, TlsPublicKey},
     signer::SignerBuild,
 };
 use strongroom_eventlog::{KeyError, KeyName, WitnessKey};
@@ -31,13 +31,13 @@ use crate::{pinned::TrustAnchor, sealing::SealingKey};
 /// The encrypted file with all secrets of the identity.
 pub(crate) const FILE: &str = "identity.sealed";
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
-/// The file with the signer's public data, which people add to the charter.
+/// The file with the signer's public data, which people add to the governance configuration.
 pub const ENROLMENT_FILE: &str = "enrolment.json";
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
 const SEED_BYTES: usize = 64;
 
-/// The public part of a signer's identity, for the charter and the server.
+/// The public part of a signer's identity, for the governance configuration and the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enrolment {
     /// A UUIDv7. An offline signer's is derived from its key.
@@ -56,10 +56,10 @@ pub struct Enrolment {
 }
 
 impl Enrolment {
-    /// The digits that `strongroom charter show` prints for this signer.
+    /// The digits that `strongroom genesis show` prints for this signer.
     pub fn card_digits(&self) -> Result<String, serde_json::Error> {
         let link = self.link.as_ref();
-        let enrolment: charter::Enrolment = serde_json::from_value(serde_json::json!({
+        let enrolment: governance::Enrolment = serde_json::from_value(serde_json::json!({
             "id": self.signer,
             "identity_key": self.identity_key,
             "sealing_key": self.sealing_key,
@@ -253,7 +253,7 @@ impl Identity {
         self.witness.verifying_key().to_bytes()
     }
 
-    /// The key that cosigns checkpoints. The charter determines its name.
+    /// The key that cosigns checkpoints. The governance configuration determines its name.
     pub(crate) fn witness(&self, name: KeyName) -> Result<WitnessKey, KeyError> {
         WitnessKey::ed25519(name, &zeroize::Zeroizing::new(self.witness.to_bytes()))
     }

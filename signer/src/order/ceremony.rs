@@ -43,7 +43,7 @@ impl Signer {
         public_key: Bytes,
         package: Bytes,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let log = self.follower().audited()?.state().charter.in_force()?.log;
+        let log = self.follower().audited()?.state().governance.in_force()?.log;
         let text = statement::confirmation(log, key, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
         let confirmed =
@@ -51,15 +51,15 @@ impl Signer {
         Ok(SignerResponse::Confirmed { confirmed })
     }
 
-    /// The public key in the charter for messages to a signer.
+    /// The public key in the governance configuration for messages to a signer.
     pub(super) fn sealing_key(
         &self,
         signer: SignerId,
     ) -> Result<SealingPublic, SignerRequestError> {
         let follower = self.follower();
-        let charter = follower.audited()?.state().charter.in_force()?;
-        let Some(enrolled) = charter.signers.get(&signer) else {
-            let reason = format!("signer {signer} is not in the charter");
+        let governance = follower.audited()?.state().governance.in_force()?;
+        let Some(enrolled) = governance.signers.get(&signer) else {
+            let reason = format!("signer {signer} is not in the governance configuration");
             return refuse(ErrorCode::SignerState, reason);
         };
         SealingPublic::from_bytes(enrolled.sealing_key.as_slice())

@@ -129,7 +129,7 @@ impl Signer {
             );
         }
         let change = active.change_under_way(epoch).map_err(key_refusal)?;
-        let log = state.charter.in_force()?.log;
+        let log = state.governance.in_force()?.log;
         strongroom_domain::check_trusted(state, change.holders.values())?;
         let position = follower.evidence().for_change(key, round);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;

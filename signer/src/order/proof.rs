@@ -38,7 +38,7 @@ impl Signer {
             {
                 return refuse("these shares are already proven".to_owned());
             }
-            let log = state.charter.in_force()?.log;
+            let log = state.governance.in_force()?.log;
             Ok(statement::spend_proof(log, key, epoch, active.proven_as()))
         };
         let position = |evidence: &RequiredPositions| evidence.for_spend_proof(key);
@@ -74,7 +74,7 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let statement = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
-            let log = state.charter.in_force()?.log;
+            let log = state.governance.in_force()?.log;
             let needed = active.wallet.and_then(|wallet| {
                 let reserve =
                     open_proof.wallets.get(&wallet).filter(|reserve| !reserve.is_proven())?;

@@ -38,7 +38,7 @@ impl Signer {
 
     fn followed_log(&self) -> Option<LogId> {
         let follower = self.follower();
-        let charter = follower.audited().ok()?.state().charter.in_force().ok()?;
-        Some(charter.log)
+        let governance = follower.audited().ok()?.state().governance.in_force().ok()?;
+        Some(governance.log)
     }
 }

@@ -146,7 +146,7 @@ impl Signer {
         // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
         // of 1 demands that many.
         follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
-        let log = state.charter.in_force()?.log;
+        let log = state.governance.in_force()?.log;
         // The log stays locked, so that the transfer's consumptions can't be forgotten meanwhile.
         self.consumptions.abstain(transfer)?;
         drop(follower);
@@ -187,7 +187,7 @@ fn require_own_time_limits(
 ) -> Result<u64, Refusal> {
     let arrivals = follower.arrivals();
     let state = audited.state();
-    let policy = &state.charter.in_force()?.policy;
+    let policy = &state.governance.in_force()?.policy;
     // If `any` allows the payment, then `any` must have cooled off.
     let listed = policy.listed(intent.network(), &intent.destination);
     let address = listed.map_or(&intent.destination, |destination| &destination.address);

@@ -8,9 +8,9 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, PersonId, Refusal, State, Timestamp, TransferId,
-    charter::Role,
-    check_trusted, granted_call,
+    Bytes, ErrorCode, PersonId, Refusal, State, Timestamp, TransferId, check_trusted,
+    governance::Role,
+    granted_call,
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::Visited,
@@ -118,7 +118,8 @@ impl Signer {
         }
         // The entries must be on disk before the signed visit names the last of them.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
-        let log = self.read(|state| state.charter.in_force().map(|charter| charter.log))??;
+        let log =
+            self.read(|state| state.governance.in_force().map(|governance| governance.log))??;
         let Visitors { custodians, seal } = visitors;
         let signer = self.id;
         let at = self.now();
@@ -148,13 +149,13 @@ impl Signer {
         }
         let follower = self.follower();
         let state = follower.audited()?.state();
-        let charter = state.charter.in_force()?;
-        if !charter.is_offline(self.id) {
-            let reason = "the charter in this log doesn't list this signer as an offline one";
+        let governance = state.governance.in_force()?;
+        if !governance.is_offline(self.id) {
+            let reason = "the governance configuration in this log doesn't list this signer as an offline one";
             return refuse(ErrorCode::VisitInvalid, reason);
         }
         for custodian in custodians {
-            charter.may(*custodian, &[Role::KeyCustodian])?;
+            governance.may(*custodian, &[Role::KeyCustodian])?;
         }
         check_trusted(state, [&self.id])?;
         let signer = state.signers.get(&self.id);

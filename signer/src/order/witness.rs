@@ -5,7 +5,9 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_domain::{ErrorCode, Refusal, charter::CharterInForce, protocol::SignerResponse};
+use strongroom_domain::{
+    ErrorCode, Refusal, governance::ActiveGovernance, protocol::SignerResponse,
+};
 use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
     witness::accept,
@@ -30,12 +32,12 @@ impl Signer {
         // The entries must be on disk before this signer vouches for them.
         let head = follower.commit()?;
         let follower = RwLockWriteGuard::downgrade(follower);
-        let charter = current_charter(&follower)?;
-        let origin = charter.origin();
+        let governance = current_governance(&follower)?;
+        let origin = governance.origin();
         let previous = last_cosigned.as_ref().filter(|cosigned| cosigned.origin == origin);
         let previous =
             previous.map(|cosigned| TreeHead { size: cosigned.size, root: cosigned.root });
-        let log = charter.log_verifier().map_err(unusable)?;
+        let log = governance.log_verifier().map_err(unusable)?;
         let accepted = match accept(previous, &log, &request) {
             Ok(accepted) => accepted,
             Err(WitnessRefusal::Conflict { size }) => {
@@ -48,7 +50,7 @@ impl Signer {
             Err(error) => return refuse(ErrorCode::SignerCheckpoint, error.to_string()),
         };
         require_own_tree(&follower, accepted.head())?;
-        let name = charter.witness_name(self.id);
+        let name = governance.witness_name(self.id);
         drop(follower);
         let key =
             self.identity.witness(KeyName::new(&name).map_err(unusable)?).map_err(unusable)?;
@@ -66,7 +68,7 @@ impl Signer {
     pub(super) fn cover(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
-        let policy = current_charter(&follower)?.majority_policy().map_err(unusable)?;
+        let policy = current_governance(&follower)?.majority_policy().map_err(unusable)?;
         let witnessed = policy
             .witnessed_checkpoint(&note)
             .map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?;
@@ -108,7 +110,7 @@ fn majority_time(
 ) -> Result<Timestamp, SignerRequestError> {
     let mut times: Vec<_> = witnessed.cosigners().iter().map(|cosigner| cosigner.at).collect();
     times.sort_unstable();
-    let majority_index = current_charter(follower)?.cosignatures(1).saturating_sub(1);
+    let majority_index = current_governance(follower)?.cosignatures(1).saturating_sub(1);
     let seconds = times.get(majority_index).copied().unwrap_or(u64::MAX);
     Ok(Timestamp::EPOCH.plus_seconds(seconds))
 }
@@ -118,14 +120,14 @@ fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
     Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
 }
 
-/// The charter. Fails while a resumption must be read first, because it changes the log's name.
-fn current_charter(follower: &Follower) -> Result<&CharterInForce, SignerRequestError> {
-    let charter = follower.audited()?.state().charter.in_force()?;
+/// The governance configuration. Fails while a resumption must be read first, because it changes the log's name.
+fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRequestError> {
+    let governance = follower.audited()?.state().governance.in_force()?;
     if follower.awaits_resumption() {
         let reason = "the log has a new name after its resumption, which must be read first";
         return refuse(ErrorCode::SignerLogBehind, reason);
     }
-    Ok(charter)
+    Ok(governance)
 }
 
 /// Checks that this signer has the same tree in its own log.
@@ -163,7 +165,7 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
     })
 }
 
-/// Converts an error that shouldn't happen, because the charter's rules don't allow invalid keys.
+/// Converts an error that shouldn't happen, because the governance configuration's rules don't allow invalid keys.
 fn unusable(error: impl std::fmt::Display) -> SignerRequestError {
-    corrupt(format!("a key of the charter is invalid: {error}"))
+    corrupt(format!("a key of the governance configuration is invalid: {error}"))
 }

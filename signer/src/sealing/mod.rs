@@ -56,7 +56,7 @@ pub enum MessageError {
 /// A signer's X25519 secret key.
 pub struct SealingKey(SecretKey);
 
-/// A signer's X25519 public key, as listed in the charter.
+/// A signer's X25519 public key, as listed in the governance configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SealingPublic(PublicKey);
 

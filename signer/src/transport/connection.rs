@@ -9,7 +9,7 @@ use std::{
 };
 
 use rustls::{ServerConfig, ServerConnection};
-use strongroom_domain::charter::TlsPublicKey;
+use strongroom_domain::governance::TlsPublicKey;
 use strongroom_transport::{Frame, FrameDecoder, encode, explain_handshake, read_public_key};
 
 use super::server::Limits;

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use strongroom_domain::charter::TlsPublicKey;
+use strongroom_domain::governance::TlsPublicKey;
 use strongroom_secrets::{IfExists, write_durably};
 
 const FILE: &str = "server";

@@ -13,7 +13,7 @@ use rustls::{
     ClientConfig, ClientConnection, RootCertStore, SignatureScheme, StreamOwned,
     client::AlwaysResolvesClientRawPublicKeys, crypto::ring, sign::CertifiedKey, version::TLS12,
 };
-use strongroom_domain::charter::TlsPublicKey;
+use strongroom_domain::governance::TlsPublicKey;
 use strongroom_secrets::Secret;
 use strongroom_transport::{HEADER, MAX_BODY, TLS_NAME, TlsKey, connecting, encode};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     PersonId, State,
-    charter::{CharterInForce, Role},
+    governance::{ActiveGovernance, Role},
 };
 
 /// The policy in force, and the people who may approve transfers by it. The journal keeps those of the
@@ -21,14 +21,14 @@ pub struct ApprovalRules {
 
 impl ApprovalRules {
     pub fn from_state(state: &State) -> Self {
-        state.charter.in_force().map_or_else(|_| Self::default(), Self::from_charter)
+        state.governance.in_force().map_or_else(|_| Self::default(), Self::from_governance)
     }
 
-    fn from_charter(charter: &CharterInForce) -> Self {
-        let people = charter.people.iter();
+    fn from_governance(governance: &ActiveGovernance) -> Self {
+        let people = governance.people.iter();
         let approvers = people.filter(|(_, person)| person.roles.contains(&Role::Approver));
         Self {
-            policy: Some(charter.policy.version),
+            policy: Some(governance.policy.version),
             approvers: approvers.map(|(id, _)| *id).collect(),
         }
     }

@@ -86,7 +86,7 @@ fn active_key_orders(state: &State, key: KeyId, active: &ActiveKey) -> Vec<Signe
 
 /// Returns the number of the open proof of reserves, if this key's wallet must still sign it.
 fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
-    let log = state.charter.in_force().ok()?.log;
+    let log = state.governance.in_force().ok()?.log;
     let open = state.reserves.open()?;
     let wallet = active.wallet?;
     let is_unproven = !open.wallets.get(&wallet)?.is_proven();

@@ -4,7 +4,7 @@ use std::{cell::RefCell, ops::Range};
 
 use strongroom_domain::{
     Command, Digest, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, Timestamp,
-    charter::{Enrolment, SignerConnectivity, WitnessAlgorithm},
+    governance::{Enrolment, SignerConnectivity, WitnessAlgorithm},
     key::{CeremonyPlan, Protocol},
     proposal::Proposal,
     protocol::{LogEntry, SignerRequest},
@@ -12,7 +12,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     checkpoints::{consistency_proof, external_witness, externally_cosigned},
-    genesis::{allowlisted, charter_for, genesis_command, policy_for},
+    genesis::{allowlisted, genesis_command, governance_for, policy_for},
     names::{BEN, CAT, DAN, ETH, LTC, MAKER, clock},
 };
 use strongroom_eventlog::{Note, export::RawEntry, leaf_hash};
@@ -49,11 +49,11 @@ pub fn ledger_for(signers: Vec<Enrolment>, now: Timestamp) -> TestLedger {
     let mut policy = policy_for(destinations.into(), [(LTC, FEE_CAP), (ETH, ETHER / 100)]);
     policy.confirmations = [(LTC.network(), 3), (ETH.network(), 3)].into();
     let connected = signers.iter().filter_map(Enrolment::witness_key).count();
-    let mut charter = charter_for(LogId(Uuid::now_v7()), signers, policy);
-    charter.witnessing.outside =
+    let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
+    governance.witnessing.outside =
         (0..=2 * connected).map(|n| external_witness(n, WitnessAlgorithm::Ed25519)).collect();
     let mut ledger = TestLedger::unchecked(now);
-    ledger.run(genesis_command(charter));
+    ledger.run(genesis_command(governance));
     ledger.tick_us = 1;
     ledger
 }
@@ -136,7 +136,7 @@ impl LedgerExt for TestLedger {
     }
 
     fn witness_count(&self) -> usize {
-        self.state.charter.in_force().unwrap().witnessing.outside.len()
+        self.state.governance.in_force().unwrap().witnessing.outside.len()
     }
 
     fn checkpoint(&self) -> Note {

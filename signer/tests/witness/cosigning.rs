@@ -29,9 +29,9 @@ fn a_signer_cosigns_the_growing_log() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
     let first = cosigned(ask(&signer, &home.ledger.cosign(0)));
-    let charter = home.ledger.state.charter.in_force().unwrap();
-    let name = KeyName::new(&charter.witness_name(home.me)).unwrap();
-    let key = charter.signers[&home.me].witness_key().unwrap().clone();
+    let governance = home.ledger.state.governance.in_force().unwrap();
+    let name = KeyName::new(&governance.witness_name(home.me)).unwrap();
+    let key = governance.signers[&home.me].witness_key().unwrap().clone();
     let key = VerifierKey::new(name, KeyAlgorithm::Ed25519Cosignature, key.as_slice()).unwrap();
     let text = home.ledger.checkpoint().text().to_owned();
     assert!(key.verify(&text, &first[0]).unwrap() > 0);
@@ -165,7 +165,7 @@ fn a_cosignature_is_remembered_even_if_the_answer_was_lost() {
     let size = home.ledger.size();
     let head = home.ledger.state.head;
     let root = tree_head(&home.ledger.entries).root;
-    let origin = home.ledger.state.charter.in_force().unwrap().origin();
+    let origin = home.ledger.state.governance.in_force().unwrap().origin();
     let consumptions = Consumptions::open(&home.directory().join("journal")).unwrap();
     let lost = CosignedTree { origin, size, root };
     consumptions.cosign(&mut consumptions.cosigned(), lost, head).unwrap();
@@ -209,7 +209,7 @@ fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let opened = Journal::open::<JournalRecord>(&journal).unwrap().journal;
     let size = home.ledger.size();
     let root = tree_head(&home.ledger.entries).root;
-    let origin = home.ledger.state.charter.in_force().unwrap().origin();
+    let origin = home.ledger.state.governance.in_force().unwrap().origin();
     let cosigned = JournalRecord::Cosigned(CosignedTree { origin, size, root });
     opened.append_durable(&[cosigned]).unwrap();
     drop(opened);

@@ -94,7 +94,7 @@ fn a_key_is_used_with_recent_cosignatures_only() {
         let reply = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
         assert!(matches!(reply, SignerResponse::Covered { .. }), "{reply:?}");
     };
-    // The charter accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
+    // The governance configuration accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
     // recent either.
     let stale = now - 700;
     let recent = now - 300;

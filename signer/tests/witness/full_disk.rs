@@ -9,7 +9,7 @@ use std::{
 };
 
 use rustls::{ClientConnection, StreamOwned};
-use strongroom_domain::{charter::TlsPublicKey, protocol::SignerRequest};
+use strongroom_domain::{governance::TlsPublicKey, protocol::SignerRequest};
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
 use strongroom_signer_testkit::LedgerExt as _;

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use strongroom_domain::{
     Digest, ErrorCode, Head, SignerId, Timestamp,
-    charter::{self, CharterText, Role, SignerConnectivity, WitnessAlgorithm},
+    governance::{self, GovernanceConfig, Role, SignerConnectivity, WitnessAlgorithm},
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
     TestLedger,
     checkpoints::external_witness,
-    genesis::{charter_for, genesis_command, simulated_signer},
+    genesis::{genesis_command, governance_for, simulated_signer},
     names::{ANN, LOG, clock},
 };
 use strongroom_eventlog::NoteSignature;
@@ -51,16 +51,24 @@ fn offline_identity(
 
 /// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
 /// approver and a key custodian.
-fn charter(me: &Enrolment) -> CharterText {
-    let other =
-        charter::Enrolment { link: SignerConnectivity::Offline, ..simulated_signer(cold::OTHER) };
-    let mut charter = charter_for(LOG, vec![enrollment(me), other], cold::policy());
-    charter.people.iter_mut().find(|user| user.id == ANN).unwrap().roles.insert(Role::KeyCustodian);
-    charter.witnessing.outside = vec![
+fn governance(me: &Enrolment) -> GovernanceConfig {
+    let other = governance::Enrolment {
+        link: SignerConnectivity::Offline,
+        ..simulated_signer(cold::OTHER)
+    };
+    let mut governance = governance_for(LOG, vec![enrollment(me), other], cold::policy());
+    governance
+        .people
+        .iter_mut()
+        .find(|user| user.id == ANN)
+        .unwrap()
+        .roles
+        .insert(Role::KeyCustodian);
+    governance.witnessing.outside = vec![
         external_witness(1, WitnessAlgorithm::Ed25519),
         external_witness(2, WitnessAlgorithm::MlDsa44),
     ];
-    charter
+    governance
 }
 
 pub(crate) fn seconds(at: u64) -> Timestamp {
@@ -97,7 +105,7 @@ impl SignerHome {
         Journal::create(&folder.path().join("journal")).unwrap();
         LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
         let mut ledger = TestLedger::unchecked(now);
-        ledger.run(genesis_command(charter(&enrolment)));
+        ledger.run(genesis_command(governance(&enrolment)));
         Self { folder, ledger, me: SignerId(enrolment.signer) }
     }
 

@@ -7,7 +7,7 @@ use std::fs;
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Head, Position, TransferId,
-    charter::LogResumed,
+    governance::LogResumed,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;
@@ -120,7 +120,7 @@ fn a_second_resumption_follows_the_first() {
     ledger.run(Command::ResumeLog(second));
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
-    let origin = ledger.state.charter.in_force().unwrap().origin();
+    let origin = ledger.state.governance.in_force().unwrap().origin();
     assert!(origin.ends_with("/2"), "{origin}");
 }
 

@@ -2,7 +2,7 @@
 
 use strongroom_domain::{
     AccountId, ClientId, Command, Head, KeyId, Network, ProposalId, SignerId, Timestamp,
-    charter::{LogResumed, Resumption},
+    governance::{LogResumed, Resumption},
     key::{CeremonyPlan, Cosigner, Protocol},
 };
 use strongroom_domain_testkit::{
@@ -79,7 +79,7 @@ impl Steps for TestLedger {
     }
 
     fn rollback(&self, from: u64, abandoned: Head) -> LogResumed {
-        let number = self.state.charter.in_force().unwrap().resumptions + 1;
+        let number = self.state.governance.in_force().unwrap().resumptions + 1;
         self.numbered_rollback(number, from, abandoned)
     }
 

@@ -9,8 +9,8 @@ use strongroom_chains::bitcoin::{
 use strongroom_domain::{
     Bytes, Command, ErrorCode, FreezeId, KeyId, Network, PersonId, ProposalId, Timestamp,
     TransferId,
-    charter::{PeopleChange, Role},
     freeze::{self, FreezeScope},
+    governance::{PeopleChange, Role},
     policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
@@ -158,7 +158,7 @@ fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
 
 /// Adds a rule to the policy.
 fn tighten(ledger: &mut TestLedger, demand: impl Into<RuleEffect>) {
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy.rules.push(rule("added", demand));
     ledger.run(Command::TightenPolicy { policy, person: OLA });

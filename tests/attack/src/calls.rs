@@ -399,7 +399,7 @@ impl Heist {
         let log = self.log();
         let function = self.pick(&FUNCTIONS[admitted(false).len()..])?;
         let mut intent = self.call_intent(function)?;
-        let mut policy = log.state.charter.in_force().ok()?.policy.clone();
+        let mut policy = log.state.governance.in_force().ok()?.policy.clone();
         policy.version += 1;
         let entry =
             policy.destinations.iter_mut().find(|entry| entry.address == intent.destination)?;

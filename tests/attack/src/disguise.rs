@@ -130,7 +130,7 @@ impl Heist {
 
     /// Adds changes to a policy that the institution wants, and tries withdrawals that the wanted one forbids.
     pub(crate) fn disguise_policy(&mut self) -> Option<()> {
-        let version = self.log().state.charter.in_force().ok()?.policy.version + 1;
+        let version = self.log().state.governance.in_force().ok()?.policy.version + 1;
         let (_, harmless) = self.want(self.cast.policy(version, true).into());
         let Command::Propose { proposal, .. } =
             self.disguise(&harmless, std::slice::from_ref(&harmless))?

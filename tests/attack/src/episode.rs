@@ -434,7 +434,7 @@ impl Heist {
     }
 
     fn widen_policy(&mut self) -> Option<()> {
-        let version = self.log().state.charter.in_force().ok()?.policy.version + 1;
+        let version = self.log().state.governance.in_force().ok()?.policy.version + 1;
         let proposal = self.propose(self.cast.policy(version, true).into());
         if !self.cheats() {
             self.pass(POLICY_DELAY_S);
@@ -455,7 +455,7 @@ impl Heist {
     /// Calls changed policies stricter, which needs no approval. Keeps one only if it lets the thief's address be paid.
     fn forge_policy(&mut self) -> Option<()> {
         let log = self.log();
-        let mut policy = log.state.charter.in_force().ok()?.policy.clone();
+        let mut policy = log.state.governance.in_force().ok()?.policy.clone();
         policy.version += 1;
         let command = Command::TightenPolicy { policy, person: OFFICER };
         for _ in 0..60 {
@@ -670,7 +670,7 @@ impl Heist {
             9 => Command::ExpireProposal { proposal },
             10 => Command::EnactPolicy { proposal },
             11 => {
-                let version = state.charter.in_force().ok()?.policy.version + 1;
+                let version = state.governance.in_force().ok()?.policy.version + 1;
                 let is_widened = self.one_in(2);
                 Command::TightenPolicy {
                     policy: self.cast.policy(version, is_widened),

@@ -6,9 +6,10 @@ use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
     ProposalId, State, TransferId, WalletId, can_answer,
-    charter::ServiceAccountSignature,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
-    fact_content, missing_observers,
+    fact_content,
+    governance::ServiceAccountSignature,
+    missing_observers,
     observation::{ChainFact, Observation},
     proposal::{Proposal, Subject},
     proposal_context,
@@ -76,7 +77,7 @@ impl Heist {
             self.pick([max, max, max, max * 2 / 3, max * 2 / 3, LARGE.min(max), max / 8])?;
 
         let amount = if self.is_greedy { max } else { usual };
-        let policy = &log.state.charter.in_force().ok()?.policy;
+        let policy = &log.state.governance.in_force().ok()?.policy;
         let has_third_payee = policy.listed(network, &self.cast.payees[2]).is_some();
         let payee = if let Some(payee) = payee {
             payee

@@ -9,7 +9,7 @@ use std::{
 };
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
-    charter::{Enrolment, SignerConnectivity},
+    governance::{Enrolment, SignerConnectivity},
     protocol::SignerResponse,
 };
 use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};

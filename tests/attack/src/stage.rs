@@ -11,8 +11,8 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
-    charter::{Enrolment, PeopleChange, Person, Role, ServiceAccount},
     clearance::ScreeningCheck,
+    governance::{Enrolment, PeopleChange, Person, Role, ServiceAccount},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
         Allowlist, Approvals, Cleared, Delay, Destination, LimitPer, Policy, PolicyRule,
@@ -25,7 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     checkpoints::log_keys,
-    genesis::{charter_for, genesis_command, person, policy_for, quorum, rule},
+    genesis::{genesis_command, governance_for, person, policy_for, quorum, rule},
     names::{ADA, key_of, label, public},
 };
 use strongroom_eventlog::LogKeys;
@@ -257,7 +257,7 @@ impl Cast {
         };
         policy.upkeep.insert(network, upkeep);
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
-        // The charter can't name observers, so only the second policy demands them.
+        // The governance configuration can't name observers, so only the second policy demands them.
         if self.has(Safeguard::Observers) && version > 1 {
             let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
             policy.rules.push(rule("observed", observed));
@@ -372,11 +372,11 @@ impl Cast {
             officer,
             person(ADA, &[Role::Administrator], &[]),
         ]);
-        let mut charter = charter_for(self.log, signers, self.policy(1, false));
-        charter.people = people;
-        charter.quorums.compliance = quorum(2, "board");
-        charter.quorums.policy_delay_s = POLICY_DELAY_S;
-        genesis_command(charter)
+        let mut governance = governance_for(self.log, signers, self.policy(1, false));
+        governance.people = people;
+        governance.quorums.compliance = quorum(2, "board");
+        governance.quorums.policy_delay_s = POLICY_DELAY_S;
+        genesis_command(governance)
     }
 }
 
@@ -410,7 +410,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
     let genesis = cast.founding(enrolments);
     if let Command::Found(founded) = &genesis {
-        heist.past.seen.messages.keep(&statement::founding(&founded.charter));
+        heist.past.seen.messages.keep(&statement::founding(&founded.governance));
     }
     heist.submit(genesis);
     heist.past.genesis = heist.log().state.head.leaf;

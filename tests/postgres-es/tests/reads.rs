@@ -74,7 +74,7 @@ async fn its_repositories_read_our_events_and_keep_views_beside_them() {
     let url = cluster.database();
     let database = url.rsplit_once('/').unwrap().1;
     write_a_log(&url, &format!("transfer-{ID}"), 3);
-    write_a_log(&url, "charter", 1);
+    write_a_log(&url, "governance", 1);
     let pool = reader(&cluster, database).await;
 
     let events = PostgresEventRepository::new(pool.clone());

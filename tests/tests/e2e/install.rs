@@ -98,9 +98,9 @@ impl Machines {
         assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what people wrote");
     }
 
-    fn sign_charter(&self, all_digits: &[String]) {
-        self.server.run(&command("strongroom-server charter draft", &[]));
-        let sign = command("strongroom charter sign", &[]);
+    fn sign_genesis(&self, all_digits: &[String]) {
+        self.server.run(&command("strongroom-server genesis draft", &[]));
+        let sign = command("strongroom genesis sign", &[]);
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
             let shown = laptop.run(&format!("{sign} --yes"));
@@ -115,7 +115,7 @@ impl Machines {
     /// Returns the pin.
     fn found(&self) -> String {
         let server = &self.server;
-        let line = command("strongroom-server charter found", &[]);
+        let line = command("strongroom-server genesis found", &[]);
         // Whoever carries Anna's signature can't get a token in her name.
         let signature = server.read("anna.signature");
         let mut forged = answer(&signature);
@@ -126,7 +126,7 @@ impl Machines {
         server.write("anna.signature", &signature);
         let draft = server.read("draft.json");
         let mut foreign_draft = answer(&draft);
-        foreign_draft["charter"]["log_key"] = json!("07".repeat(32));
+        foreign_draft["governance"]["log_key"] = json!("07".repeat(32));
         server.write("draft.json", &foreign_draft.to_string());
         let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(stderr.contains("another server's keys"), "{stderr}");
@@ -185,7 +185,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     node.mine(1);
     let all_digits = machines.create_cards();
     machines.set_up_server(&node, &cluster, &destination);
-    machines.sign_charter(&all_digits);
+    machines.sign_genesis(&all_digits);
     assert!(
         !machines.server.try_run("strongroom-server check").status.success(),
         "nothing runs yet"

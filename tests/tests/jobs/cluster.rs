@@ -16,7 +16,7 @@ use strongroom_commands::proof::Proofs;
 use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
-use strongroom_domain::charter::{Enrolment, TlsPublicKey};
+use strongroom_domain::governance::{Enrolment, TlsPublicKey};
 use strongroom_domain::key::{PossessionStatus, Protocol};
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Bytes, KeyId, SignerId};
@@ -169,11 +169,11 @@ impl SignerCluster {
         size.is_some_and(|size| size == bus.log().head().position.get().to_string())
     }
 
-    /// Asserts that the kept checkpoint counts by the log's charter.
+    /// Asserts that the kept checkpoint counts by the log's governance configuration.
     pub(crate) fn check_checkpoint(&self) {
         let kept = self.log_signer.kept.lock().unwrap();
         self.bus.read(|state| {
-            let policy = Policy::new(state.charter.in_force().unwrap()).unwrap();
+            let policy = Policy::new(state.governance.in_force().unwrap()).unwrap();
             policy.count(kept.as_ref().unwrap()).unwrap();
         });
     }

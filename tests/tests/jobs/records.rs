@@ -21,7 +21,7 @@ use strongroom_commands::reconciliation::{
 };
 use strongroom_commands::worker::Worker;
 use strongroom_commands_testkit::{BusExt as _, participants};
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;

@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
-use strongroom_domain::charter::{Enrolment, SignerConnectivity, TlsPublicKey};
+use strongroom_domain::governance::{Enrolment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
 use strongroom_sandbox::custodian::quick_key;

@@ -25,8 +25,8 @@ use strongroom_commands::transfer::{
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes, Request};
 use strongroom_commands_testkit::{BusExt as _, participants, payee, unreachable_signers};
-use strongroom_domain::charter::Role;
 use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind, DifferenceResolved};
@@ -224,7 +224,8 @@ async fn waits_for_a_difference(is_takeover: bool) {
             |wallet: &Wallet| wallet.active().is_ok_and(|holding| holding.network == ETHEREUM);
         *state.wallets.iter().find(|(_, wallet)| is_here(wallet)).unwrap().0
     });
-    let owner = bus.read(|state| *state.charter.in_force().unwrap().people.keys().next().unwrap());
+    let owner =
+        bus.read(|state| *state.governance.in_force().unwrap().people.keys().next().unwrap());
     let difference = DifferenceId(Uuid::now_v7());
     let kind = DifferenceKind::Balance {
         wallet,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
-use strongroom_domain::charter::{Enrolment, Role, SignerConnectivity};
+use strongroom_domain::governance::{Enrolment, Role, SignerConnectivity};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{LogEntry, SignerRequest};
 use strongroom_domain::signer::Visited;

@@ -203,7 +203,7 @@ impl Append {
 
 /// The latest time that the policy allows.
 fn expiry(state: &State, now: Timestamp) -> Timestamp {
-    let standing = state.charter.in_force().unwrap();
+    let standing = state.governance.in_force().unwrap();
     now.plus_seconds(standing.policy.proposal_lifetime_s)
 }
 

@@ -2,8 +2,8 @@
 //! that can happen, so there are few of them, and small numbers stand for their ids. Time has only three points,
 //! called ticks. Keys are real and fixed, so that all runs have the same signatures.
 
-use strongroom_domain::charter::Role;
 use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
+use strongroom_domain::governance::Role;
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
 use strongroom_domain::statement::Answer;
@@ -15,7 +15,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::builders::{placeholder_proof, vote, withdrawal_intent};
 use strongroom_domain_testkit::commands::{confirmation, round_one};
 use strongroom_domain_testkit::genesis::{
-    allowlisted, charter_for, genesis_command, policy_for, rule, simulated_signer,
+    allowlisted, genesis_command, governance_for, policy_for, rule, simulated_signer,
 };
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, CLIENT, MAKER};
 pub(crate) use strongroom_domain_testkit::names::{LOG, OLA as OFFICER, signer, transfer};
@@ -139,11 +139,11 @@ fn policy(locked: bool) -> Policy {
 }
 
 fn genesis(locked: bool) -> Command {
-    let mut charter =
-        charter_for(LOG, (0..SIGNERS).map(simulated_signer).collect(), policy(locked));
-    let second_initiator = charter.people.iter_mut().find(|user| user.id == maker(1)).unwrap();
+    let mut governance =
+        governance_for(LOG, (0..SIGNERS).map(simulated_signer).collect(), policy(locked));
+    let second_initiator = governance.people.iter_mut().find(|user| user.id == maker(1)).unwrap();
     second_initiator.roles.insert(Role::Initiator);
-    genesis_command(charter)
+    genesis_command(governance)
 }
 
 /// The ceremony of the key, after its approval.

@@ -14,7 +14,7 @@ use strongroom_commands_testkit::{BusExt as _, empty_bus};
 use strongroom_domain::Network;
 use strongroom_domain_testkit::{
     checkpoints::log_keys,
-    genesis::{charter_for, genesis_command, policy_for, simulated_signer},
+    genesis::{genesis_command, governance_for, policy_for, simulated_signer},
     names::{LOG, clock},
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, TreeHead};
@@ -151,7 +151,7 @@ impl PublisherParts {
 pub(crate) async fn witnessed_bus() -> Bus {
     let bus = empty_bus().await;
     let signers = SIGNERS.map(simulated_signer).into();
-    bus.run(genesis_command(charter_for(LOG, signers, policy_for(Vec::new(), [])))).await;
+    bus.run(genesis_command(governance_for(LOG, signers, policy_for(Vec::new(), [])))).await;
     bus
 }
 

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 pub(crate) enum Mood {
     Willing,
     Away,
-    /// Signs with another key than the charter names.
+    /// Signs with another key than the governance configuration names.
     False,
     /// Signs as many times as an answer has room for.
     Chatty,
@@ -31,7 +31,7 @@ pub(crate) struct TestWitness(Arc<Inner>);
 struct Inner {
     name: String,
     key: WitnessKey,
-    /// A key that the charter doesn't name.
+    /// A key that the governance configuration doesn't name.
     false_key: WitnessKey,
     log: LogVerifier,
     /// What it cosigned last.

@@ -5,7 +5,7 @@ use strongroom_commands::clearances::{Checked, Clearances};
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
-    charter::Role,
+    governance::Role,
     policy::{ComplianceRules, KeepYears, ListRules},
 };
 use strongroom_domain_testkit::names::label;

@@ -4,7 +4,7 @@
 use strongroom_commands::deadlines::deadline;
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
-    Command, Network, approval_key::ApprovalKey, charter::PeopleChange, proposal::Subject,
+    Command, Network, approval_key::ApprovalKey, governance::PeopleChange, proposal::Subject,
 };
 use strongroom_domain_testkit::names::{ANN, MAKER, clock, key_of, public};
 use uuid::Uuid;

@@ -76,7 +76,7 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
 }
 
 /// Finds networks on which the server is believed, and rules that need every observer. `enrolled` is the number of
-/// observers in the charter, if it is known.
+/// observers in the governance configuration, if it is known.
 pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
     let mut findings = Vec::new();
     // A limit on the value leaves only small deposits to the server. Any other scope leaves whole wallets or assets.

@@ -193,11 +193,11 @@ fn with_earlier(
 
 /// Returns who must approve a booking by the policy in force.
 pub(crate) fn booking_quorums(state: &State) -> Result<Quorums, Refusal> {
-    let charter = state.charter.in_force()?;
-    if charter.policy.bookings.is_empty() {
+    let governance = state.governance.in_force()?;
+    if governance.policy.bookings.is_empty() {
         return invalid("the policy lets nobody approve bookings: add `bookings` to it".to_owned());
     }
-    Ok(Quorums::resolve(&charter.policy.bookings, &charter.groups()))
+    Ok(Quorums::resolve(&governance.policy.bookings, &governance.groups()))
 }
 
 impl ProposalAction for Booking {

@@ -44,9 +44,9 @@ pub use withhold::Withhold;
 
 use crate::{
     PersonId, ProposalId, Refusal, State, Timestamp,
-    charter::{CharterInForce, PeopleChange, Role, SignerChange},
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
+    governance::{ActiveGovernance, PeopleChange, Role, SignerChange},
     key::KeyChange,
     policy::{Policy, Quorums},
     statement::{Message, Names},
@@ -94,13 +94,13 @@ macro_rules! proposal_kinds {
                 match self { $(Self::$variant(_) => &[$(Role::$role),+],)* }
             }
 
-            /// Returns who decides about it, by the charter in force.
+            /// Returns who decides about it, by the governance configuration in force.
             pub(crate) fn quorums(&self, state: &State) -> Result<Quorums, Refusal> {
-                let charter = state.charter.in_force()?;
+                let governance = state.governance.in_force()?;
                 let requirements = match self {
-                    $(Self::$variant(_) => &charter.quorums.$decides,)*
+                    $(Self::$variant(_) => &governance.quorums.$decides,)*
                 };
-                self.question().quorums(state, charter.quorums(requirements))
+                self.question().quorums(state, governance.quorums(requirements))
             }
 
             pub(crate) fn question(&self) -> &dyn ProposalAction {
@@ -167,7 +167,7 @@ pub(crate) struct ApprovedProposal<'a> {
 
 /// What all kinds of proposals have in common.
 pub(crate) trait ProposalAction {
-    /// Returns who decides. `default_quorums` are the quorums that the charter names for this kind.
+    /// Returns who decides. `default_quorums` are the quorums that the governance configuration names for this kind.
     fn quorums(&self, _state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         Ok(default_quorums)
     }
@@ -178,7 +178,7 @@ pub(crate) trait ProposalAction {
     }
 
     /// How many seconds it waits after its approval.
-    fn delay_s(&self, _charter: &CharterInForce) -> u64 {
+    fn delay_s(&self, _governance: &ActiveGovernance) -> u64 {
         0
     }
 

@@ -3,9 +3,9 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, PersonId,
-    charter::{CharterInForce, Command, PeopleChange, PeopleChanged, ServiceAccount},
+    governance::{ActiveGovernance, Command, PeopleChange, PeopleChanged, ServiceAccount},
     policy::Label,
-    statement::charter::{describe_key, describe_person, quorums, witnesses},
+    statement::governance::{describe_key, describe_person, quorums, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,15 +20,19 @@ impl ProposalAction for PeopleChange {
             return ErrorCode::ReservesState.refuse(reason);
         }
         let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
-        state.decide_charter(Command::ChangePeople(changed))
+        state.decide_governance(Command::ChangePeople(changed))
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> Message {
-        state.charter.in_force().map(|charter| describe(state, charter, self)).unwrap_or_default()
+        state
+            .governance
+            .in_force()
+            .map(|governance| describe(state, governance, self))
+            .unwrap_or_default()
     }
 }
 
-fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> Message {
+fn describe(state: &State, governance: &ActiveGovernance, change: &PeopleChange) -> Message {
     let message = Message::default();
     match change {
         PeopleChange::Enrol(person) => {
@@ -36,9 +40,9 @@ fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> M
         }
         PeopleChange::Remove { person } => message
             .field("REMOVE", "a person, who has these rights today")
-            .and(present_rights(charter, *person)),
+            .and(present_rights(governance, *person)),
         PeopleChange::ChangeRights { person, roles, groups } => {
-            let before = charter.people.get(person);
+            let before = governance.people.get(person);
             let (had, was_in) = before
                 .map(|person| (person.roles.clone(), person.groups.clone()))
                 .unwrap_or_default();
@@ -56,25 +60,25 @@ fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> M
         PeopleChange::Invite { person, invitation } => message
             .field("INVITE", phrase!("person {} to enrol a sign-in credential", person))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
-            .and(present_rights(charter, *person)),
+            .and(present_rights(governance, *person)),
         PeopleChange::EnrolMachine(machine) => {
             message.field("ENROL", "a machine").and(describe_machine(machine))
         }
         PeopleChange::RemoveMachine { machine } => message
             .field("REMOVE", phrase!("the machine {}", machine))
-            .and(charter.machines.get(machine).map(describe_machine).unwrap_or_default()),
+            .and(governance.machines.get(machine).map(describe_machine).unwrap_or_default()),
         PeopleChange::ChangeQuorums(next) => {
-            before_and_after("CHANGE WHO MUST AGREE", quorums(&charter.quorums), quorums(next))
+            before_and_after("CHANGE WHO MUST AGREE", quorums(&governance.quorums), quorums(next))
         }
         PeopleChange::ChangeWitnesses(next) => {
-            let next = CharterInForce { witnessing: next.clone(), ..charter.clone() };
-            before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(charter), witnesses(&next))
+            let next = ActiveGovernance { witnessing: next.clone(), ..governance.clone() };
+            before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(governance), witnesses(&next))
         }
-        PeopleChange::ChangePrograms { programs } => describe_programs(state, charter, programs),
-        PeopleChange::ChangeEdition { edition } => describe_edition(charter.edition, *edition),
+        PeopleChange::ChangePrograms { programs } => describe_programs(state, governance, programs),
+        PeopleChange::ChangeEdition { edition } => describe_edition(governance.edition, *edition),
         PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => before_and_after(
             "CHANGE THE KEYS THAT SIGN THE LOG",
-            describe_log_keys(&charter.log_key, &charter.log_key_ml_dsa_44),
+            describe_log_keys(&governance.log_key, &governance.log_key_ml_dsa_44),
             describe_log_keys(log_key, log_key_ml_dsa_44),
         )
         .line("The log gets a new name. Its outside witnesses and auditors need its new policy."),
@@ -95,12 +99,12 @@ fn describe_edition(current: u32, next: u32) -> Message {
 /// Lists the admitted programs with the number of signers that run them, and warns of signers that would get no work.
 fn describe_programs(
     state: &State,
-    charter: &CharterInForce,
+    governance: &ActiveGovernance,
     next: &BTreeMap<Digest, Label>,
 ) -> Message {
     // A hacked signer could name another program every few seconds, so that each statement is out of date before it is
     // signed. A quarantine stops that.
-    let signers = charter.signers.keys().filter_map(|id| state.signers.get(id));
+    let signers = governance.signers.keys().filter_map(|id| state.signers.get(id));
     let trusted: Vec<_> = signers.filter(|signer| signer.quarantine.is_none()).collect();
     let running: Vec<Digest> =
         trusted.iter().filter_map(|signer| Some(signer.running.as_ref()?.program)).collect();
@@ -119,7 +123,7 @@ fn describe_programs(
         message
     };
     let title = "CHANGE WHICH PROGRAMS SIGNERS MAY RUN";
-    let message = before_and_after(title, list(&charter.programs), list(next));
+    let message = before_and_after(title, list(&governance.programs), list(next));
     let admitted = running.iter().filter(|program| next.contains_key(program)).count();
     if next.is_empty() || admitted == total {
         return message;
@@ -151,9 +155,9 @@ fn list_changes<T: Ord>(
         .lines(after.intersection(before).map(|kept| phrase!("    {}", name(kept))))
 }
 
-fn present_rights(charter: &CharterInForce, person: PersonId) -> Message {
+fn present_rights(governance: &ActiveGovernance, person: PersonId) -> Message {
     let unknown = || Message::default().line(phrase!("person {}, who is not enrolled", person));
-    charter.people.get(&person).map_or_else(unknown, describe_person)
+    governance.people.get(&person).map_or_else(unknown, describe_person)
 }
 
 fn describe_machine(machine: &ServiceAccount) -> Message {

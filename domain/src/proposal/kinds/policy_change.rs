@@ -1,15 +1,15 @@
 //! Puts a new policy in force, after a delay in which any officer can veto it.
 
 use super::prelude::*;
-use crate::{charter::CharterInForce, policy::Policy, statement::policy};
+use crate::{governance::ActiveGovernance, policy::Policy, statement::policy};
 
 impl ProposalAction for Policy {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        state.charter.in_force()?.check_next_policy(self)
+        state.governance.in_force()?.check_next_policy(self)
     }
 
-    fn delay_s(&self, charter: &CharterInForce) -> u64 {
-        charter.quorums.policy_delay_s
+    fn delay_s(&self, governance: &ActiveGovernance) -> u64 {
+        governance.quorums.policy_delay_s
     }
 
     /// [`crate::Command::EnactPolicy`] puts it in force after its delay.
@@ -22,9 +22,9 @@ impl ProposalAction for Policy {
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> Message {
-        state.charter.in_force().map_or_else(
+        state.governance.in_force().map_or_else(
             |_| policy::whole(self),
-            |charter| policy::change(&state.accounts, &charter.policy, self),
+            |governance| policy::change(&state.accounts, &governance.policy, self),
         )
     }
 }

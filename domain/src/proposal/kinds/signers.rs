@@ -2,16 +2,16 @@
 
 use super::prelude::*;
 use crate::{
-    charter::{Command, Enrolment, SignerChange, SignerConnectivity, SignersChanged},
     decision::signers::enrol,
+    governance::{Command, Enrolment, SignerChange, SignerConnectivity, SignersChanged},
     key::Key,
-    statement::charter::{cosignatures, describe_running},
+    statement::governance::{cosignatures, describe_running},
 };
 
 impl ProposalAction for SignerChange {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
-        let events = state.decide_charter(Command::ChangeSigners(changed))?;
+        let events = state.decide_governance(Command::ChangeSigners(changed))?;
         check_use(state, self)?;
         let Self::Enrol(enrolment) = self else { return Ok(events) };
         Ok(events.and(enrol(state, enrolment, Some(approved.id))?))
@@ -24,13 +24,13 @@ impl ProposalAction for SignerChange {
                 .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
                 .field("Signer:", names.id(LabelTarget::Signer(*signer))),
         };
-        if let Ok(charter) = state.charter.in_force()
-            && let Ok(next) = charter.after_signers(self)
+        if let Ok(governance) = state.governance.in_force()
+            && let Ok(next) = governance.after_signers(self)
         {
             message = message
                 .field(
                     "Witnesses:",
-                    phrase!("{}, until now {}", next.witnesses(), charter.witnesses()),
+                    phrase!("{}, until now {}", next.witnesses(), governance.witnesses()),
                 )
                 .and(cosignatures(&next));
         }

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Timestamp, TransferId,
-    charter::CharterInForce, decision::holds, policy::Label, proposal::Proposal,
+    decision::holds, governance::ActiveGovernance, policy::Label, proposal::Proposal,
     transfer::BatchPayout, transfer::Command,
 };
 
@@ -38,7 +38,7 @@ pub enum TransferAnomaly {
 }
 
 impl ProposalAction for ProposedTransfer {
-    fn delay_s(&self, _: &CharterInForce) -> u64 {
+    fn delay_s(&self, _: &ActiveGovernance) -> u64 {
         self.delay_s
     }
 
@@ -206,9 +206,9 @@ pub(super) fn quorums_under_way(
     let unknown = || Refusal::new(ErrorCode::TransferState, "there is no such transfer under way");
     let request = state.transfer(id).request().ok_or_else(unknown)?;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
-    let charter = state.charter.in_force()?;
+    let governance = state.governance.in_force()?;
     if let Some(answers) = proposal.and_then(Proposal::answers)
-        && !answers.opened.quorums.people().into_iter().any(|person| charter.is_program(person))
+        && !answers.opened.quorums.people().into_iter().any(|person| governance.is_program(person))
     {
         return Ok(answers.opened.quorums.clone());
     }

@@ -91,7 +91,7 @@ fn string_enums() -> Vec<TypeSpellings> {
             LabelTarget::Account(AccountId(id)),
         ]),
         TypeSpellings::from_values(&[
-            Stream::Charter,
+            Stream::Governance,
             Stream::Proposal(ProposalId(id)),
             Stream::Account(AccountId(id)),
             Stream::Wallet(WalletId(id)),

@@ -1,4 +1,4 @@
-//! Decides whether enough witnesses cosigned a checkpoint. A charter demands more than half of
+//! Decides whether enough witnesses cosigned a checkpoint. A governance configuration demands more than half of
 //! them. So any two checkpoints that count have a common witness, and an honest one never cosigns
 //! two different histories.
 
@@ -18,9 +18,9 @@ pub use text::PolicyTextError;
 pub const POLICY_LIMIT: usize = 64;
 
 /// The known logs, the trusted witnesses, and how many of them must cosign. C2SP calls this a
-/// policy. The charter's policy, which is about payments, is something else.
+/// policy. The governance configuration's policy, which is about payments, is something else.
 ///
-/// Created from a charter ([`WitnessPolicy::majority`]) or from a C2SP tlog-policy text.
+/// Created from a governance configuration ([`WitnessPolicy::majority`]) or from a C2SP tlog-policy text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WitnessPolicy {
     logs: Vec<LogVerifier>,
@@ -103,7 +103,7 @@ pub enum WitnessedCheckpointError {
 }
 
 impl WitnessPolicy {
-    /// The policy of a charter: `threshold` witnesses must cosign, which must be a majority.
+    /// The policy of a governance configuration: `threshold` witnesses must cosign, which must be a majority.
     pub fn majority(
         log: LogVerifier,
         witnesses: Vec<VerifierKey>,

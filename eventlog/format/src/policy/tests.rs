@@ -43,7 +43,7 @@ fn note(witnesses: &[&WitnessKey]) -> Note {
 }
 
 #[test]
-fn a_charters_threshold_must_be_a_majority() {
+fn the_governance_threshold_must_be_a_majority() {
     let witnesses: Vec<_> = (1..=4).map(witness).collect();
     let make = |count: usize, threshold| {
         WitnessPolicy::majority(log().verifier(), keys(&witnesses[..count]), threshold).map(drop)

@@ -47,7 +47,7 @@ CREATE TABLE strongroom_log.outcomes (
 CREATE INDEX outcomes_by_position ON strongroom_log.outcomes (position);
 
 -- The columns that postgres-es expects, so that programs which use it can read the log. A stream
--- without an id, such as `charter`, has its name as the id. PostgreSQL has no text with the character
+-- without an id, such as `governance`, has its name as the id. PostgreSQL has no text with the character
 -- \u0000, and one in a comment must not make the view unreadable.
 CREATE VIEW strongroom_log.events AS
   SELECT aggregate_type, aggregate_id,

@@ -77,7 +77,7 @@ async fn a_view_numbers_the_events_of_each_stream() {
     let url = shared().database();
     let log = open(&url).await;
     let opened =
-        r#"[{"open":1},["account-A-1","account.opened",{"a":1}],["charter","changed",{}]]"#;
+        r#"[{"open":1},["account-A-1","account.opened",{"a":1}],["governance","changed",{}]]"#;
     let credited = r#"[{"credit":1},["account-A-1","account.posted",{"b":["\u0000"]}]]"#;
     let payloads = [opened, credited].map(|payload| payload.as_bytes().to_vec());
     log.append(append_payloads(log.head(), payloads)).await.unwrap();
@@ -87,7 +87,7 @@ async fn a_view_numbers_the_events_of_each_stream() {
     let expected = [
         r#"account|A-1|1|account.opened|1|{"a":1}|1|person:test"#,
         r#"account|A-1|2|account.posted|1|{"b":["\ufffd"]}|2|person:test"#,
-        "charter|charter|1|changed|1|{}|1|person:test",
+        "governance|governance|1|changed|1|{}|1|person:test",
     ];
     assert_eq!(shared().sql(database(&url), rows), expected.join("\n"));
 }

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Event, FreezeId, KeyId, ProposalId, RecordedEvent, SignerId, State, Stream, TransferId,
     WalletId,
-    charter::{CharterEvent, SignerChange},
     freeze::{FreezeEvent, FreezeScope},
+    governance::{GovernanceEvent, SignerChange},
     key::{ActiveKey, Key, KeyEvent},
     labels::{LabelEvent, LabelTarget},
     proposal::{KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject},
@@ -59,7 +59,7 @@ impl Story for CustodyStory {
             (stream @ Stream::Signer(id), Event::Signer(event)) if self.concerns(stream) => {
                 self.describe_signer(narrator, id, event)?
             }
-            (_, Event::Charter(CharterEvent::SignersChanged(changed))) => {
+            (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
                 let signer = changed.change.signer();
                 let verb = match changed.change {
                     SignerChange::Enrol(_) => "enrolled",
@@ -188,7 +188,7 @@ impl CustodyStory {
         Some(match event {
             SignerEvent::Enrolled(enrolled) => {
                 format!(
-                    "Signer {id} is in the charter, with identity key {}.",
+                    "Signer {id} is in the governance configuration, with identity key {}.",
                     enrolled.identity_key
                 )
             }

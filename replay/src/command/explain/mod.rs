@@ -163,7 +163,7 @@ impl Explain {
             genesis.get_or_insert(leaf);
             let narrator = Narrator {
                 state: checked.verifier.state(),
-                charter: checked.verifier.charter()?,
+                governance: checked.verifier.governance()?,
                 command: &checked.recorded.command,
             };
             let mut chapter = None;
@@ -187,15 +187,15 @@ impl Explain {
         })?;
         let not_there =
             || Finding::from_fault(Fault::NotThere, format!("{subject} is not in this log"));
-        let charter = verifier.charter()?;
+        let governance = verifier.governance()?;
         let chapters = chapters
             .into_iter()
             .map(|(title, decisions)| Chapter { title: title.text(), decisions });
         Ok(Explanation {
             subject,
             subject_state: story.subject_state(verifier.state()).ok_or_else(not_there)?,
-            log: charter.log.to_string(),
-            origin: charter.origin(),
+            log: governance.log.to_string(),
+            origin: governance.origin(),
             genesis: genesis.unwrap_or_default(),
             head: verifier.head(),
             tree: verifier.tree(),

@@ -5,8 +5,8 @@ use strongroom_domain::{
     Amount, Asset, Bytes, Command, PersonId, State,
     account::JournalEntry,
     approval_key::{ApprovalKey, VoteEvidence},
-    charter::CharterInForce,
     freeze::FreezeEvent,
+    governance::ActiveGovernance,
     labels::LabelTarget,
     policy::{Quorum, Quorums},
     proposal::{Opened, ProposalEvent, ProposedTransfer, Subject, TransferAnomaly},
@@ -17,7 +17,7 @@ use strongroom_replay::ledger_account;
 #[derive(Clone, Copy)]
 pub(super) struct Narrator<'a> {
     pub(super) state: &'a State,
-    pub(super) charter: &'a CharterInForce,
+    pub(super) governance: &'a ActiveGovernance,
     /// The entry's command.
     pub(super) command: &'a Command,
 }
@@ -25,10 +25,10 @@ pub(super) struct Narrator<'a> {
 impl Narrator<'_> {
     /// The log contains no names, only ids and roles.
     pub(super) fn person(self, id: PersonId) -> String {
-        let roles = match self.charter.people.get(&id) {
+        let roles = match self.governance.people.get(&id) {
             Some(person) if person.program => "a program".to_owned(),
             Some(person) => listed(person.roles.iter().map(|role| role.name())),
-            None => "no role in the charter".to_owned(),
+            None => "no role in the governance configuration".to_owned(),
         };
         format!("Person {id} ({roles})")
     }
@@ -41,7 +41,7 @@ impl Narrator<'_> {
     }
 
     pub(super) fn quantity(self, amount: Amount, asset: Asset) -> String {
-        self.charter.policy.tokens.quantity(amount, asset)
+        self.governance.policy.tokens.quantity(amount, asset)
     }
 
     pub(super) fn journal(self, heading: String, asset: Asset, entries: &[JournalEntry]) -> String {
@@ -106,13 +106,14 @@ impl Narrator<'_> {
         let signature =
             evidence.map(|evidence| evidence.signature().to_string()).unwrap_or_default();
         let kind =
-            match self.charter.people.get(&approver).and_then(|person| person.approval_key(key)) {
+            match self.governance.people.get(&approver).and_then(|person| person.approval_key(key))
+            {
                 None | Some(ApprovalKey::Ed25519 { .. }) => "Ed25519",
                 Some(ApprovalKey::P256 { .. }) => "P-256",
                 Some(ApprovalKey::WebAuthn { .. }) => "passkey's P-256",
             };
         format!(
-            "{} {verb}.\nThe charter lists {kind} key {key} for this person.\n\
+            "{} {verb}.\nThe governance configuration lists {kind} key {key} for this person.\n\
              Verified signature: {signature}",
             self.person(approver)
         )

@@ -139,14 +139,18 @@ impl PaymentNarrator<'_> {
         ];
         if let Some(call) = &intent.call {
             lines.push(format!("The function is {}, and may take {amount}.", call.function));
-            let values = call.readable_values(intent.network, &self.narrator.charter.policy.tokens);
+            let values =
+                call.readable_values(intent.network, &self.narrator.governance.policy.tokens);
             lines.extend(values.iter().map(|(name, value)| format!("- {name}: {value}")));
         }
         if let Some((reference, day)) = intent.reference.as_ref().zip(intent.ordered()) {
             lines.push(format!("It was ordered on {day}, with the reference \"{reference}\"."));
         }
         if !intent.asset.is_native() {
-            lines.push(format!("{}.", self.narrator.charter.policy.tokens.identify(intent.asset)));
+            lines.push(format!(
+                "{}.",
+                self.narrator.governance.policy.tokens.identify(intent.asset)
+            ));
         }
         if intent.includes_fee {
             lines.push("The destination receives the amount minus the fee.".into());

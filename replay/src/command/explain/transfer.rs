@@ -152,7 +152,7 @@ impl TransferStory {
                 let answers = state.proposals.get(&proposal)?.answers()?;
                 (*state.opened_at.get(&proposal)?, &answers.opened)
             };
-            let context = ProposalContext { log: narrator.charter.log, proposal, opened_at };
+            let context = ProposalContext { log: narrator.governance.log, proposal, opened_at };
             list.push(ListedProposal { context, opened });
         }
         Some(statement::approval_together(state, &list, *approver))
@@ -171,7 +171,7 @@ impl TransferStory {
             return self.signed_together.clone();
         }
         let (opened_at, answers) = self.opened.as_ref()?;
-        let log = narrator.charter.log;
+        let log = narrator.governance.log;
         let context = ProposalContext { log, proposal: self.proposal?, opened_at: *opened_at };
         Some(statement::approval(narrator.state, &context, answers, answer, approver))
     }

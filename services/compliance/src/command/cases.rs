@@ -24,7 +24,7 @@ pub(super) enum CaseCommand {
         case: Uuid,
         /// The file.
         file: PathBuf,
-        /// Your id in the charter. You must have the role compliance, and be assigned to the case.
+        /// Your id in the governance configuration. You must have the role compliance, and be assigned to the case.
         #[arg(long)]
         person: PersonId,
     },
@@ -32,7 +32,7 @@ pub(super) enum CaseCommand {
     Export {
         /// The case, as its page shows it.
         case: Uuid,
-        /// Your id in the charter. You must have the role compliance, and be assigned to the case.
+        /// Your id in the governance configuration. You must have the role compliance, and be assigned to the case.
         #[arg(long)]
         person: PersonId,
         /// The new folder.

@@ -34,7 +34,7 @@ pub(super) enum DataCommand {
     Names {
         /// The person or company.
         subject: SubjectId,
-        /// Your id in the charter, for the journal.
+        /// Your id in the governance configuration, for the journal.
         #[arg(long)]
         person: PersonId,
     },
@@ -42,7 +42,7 @@ pub(super) enum DataCommand {
     Export {
         /// The person or company. A client's id is the one in the log.
         subject: SubjectId,
-        /// Your id in the charter, for the journal.
+        /// Your id in the governance configuration, for the journal.
         #[arg(long)]
         person: PersonId,
         /// The new folder.
@@ -90,7 +90,7 @@ pub(super) struct Add {
 pub(super) struct Sign {
     /// The order: JSON with `hold` or `disclose`.
     order: PathBuf,
-    /// The log's id, as in the charter.
+    /// The log's id, as in the governance configuration.
     #[arg(long)]
     log: LogId,
     #[command(flatten)]

@@ -173,7 +173,7 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
 
 /// Returns the payment's value at the newest signed price.
 fn worth(state: &State, payment: &WaitingPayment, now: Timestamp) -> Option<String> {
-    let policy = &state.charter.in_force().ok()?.policy;
+    let policy = &state.governance.in_force().ok()?.policy;
     let valuation =
         policy.worth(payment.details.asset, payment.details.amount, &state.prices, now)?;
     let currency = valuation.currency.to_string().to_uppercase();

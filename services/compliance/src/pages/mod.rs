@@ -32,7 +32,7 @@ use strongroom_console::{
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
-use strongroom_domain::{ErrorCode, PersonId, Refusal, Timestamp, charter::Role};
+use strongroom_domain::{ErrorCode, PersonId, Refusal, Timestamp, governance::Role};
 use strongroom_worker::StepError;
 
 use background::ListEntries;

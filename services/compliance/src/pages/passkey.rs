@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::{
-    PersonId, approval_key::ApprovalKey, charter::PeopleChange, proposal::Subject,
+    PersonId, approval_key::ApprovalKey, governance::PeopleChange, proposal::Subject,
 };
 
 use super::Officer;
@@ -26,7 +26,7 @@ struct OfficerKeys {
 pub(super) fn passkeys(officer: &Officer) -> Vec<Value> {
     let own_origin = officer.site.entrance.sign_in.site().origin();
     let keys = officer.site.custody.read(|state| {
-        let person = state.charter.in_force().ok()?.people.get(&officer.person)?;
+        let person = state.governance.in_force().ok()?.people.get(&officer.person)?;
         Some(person.approval_keys.clone())
     });
     let for_script = |key: ApprovalKey| {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp,
-    approval_key::VoteEvidence, charter::Role, policy::Quorums, subjects::Purpose,
+    approval_key::VoteEvidence, governance::Role, policy::Quorums, subjects::Purpose,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,27 +66,29 @@ impl OfficerDirective {
         )
     }
 
-    /// Checks that the charter's quorum for compliance has signed.
+    /// Checks that the governance configuration's quorum for compliance has signed.
     fn check(&self, state: &State, signatures: &[DirectiveSignature]) -> Result<(), StoreError> {
         let refused = |refusal: Refusal| StoreError::Refused(refusal.to_string());
-        let charter = state.charter.in_force().map_err(refused)?;
+        let governance = state.governance.in_force().map_err(refused)?;
         let mut signed = BTreeSet::new();
         for DirectiveSignature { person, key, evidence } in signatures {
-            let officer = charter.require_role(*person, Role::Approver).map_err(refused)?;
+            let officer = governance.require_role(*person, Role::Approver).map_err(refused)?;
             let approval_key = officer.approval_key(key);
             if approval_key
-                .is_some_and(|key| key.verify(&self.text(charter.log, *person), evidence))
+                .is_some_and(|key| key.verify(&self.text(governance.log, *person), evidence))
             {
                 signed.insert(*person);
             }
         }
-        let groups = charter.groups_without_programs();
-        let quorums = Quorums::resolve(&charter.quorums.compliance, &groups);
+        let groups = governance.groups_without_programs();
+        let quorums = Quorums::resolve(&governance.quorums.compliance, &groups);
         if quorums.satisfied_by(&signed) {
             return Ok(());
         }
-        let reason =
-            format!("{} valid signatures aren't the charter's quorum for compliance", signed.len());
+        let reason = format!(
+            "{} valid signatures aren't the governance configuration's quorum for compliance",
+            signed.len()
+        );
         Err(StoreError::Refused(reason))
     }
 

@@ -29,7 +29,7 @@ pub struct RecordHead {
     /// The file name of a document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The machine of the charter that sent it. `None` if a person or this server stored it.
+    /// The machine of the governance configuration that sent it. `None` if a person or this server stored it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<PersonId>,
 }

@@ -21,9 +21,9 @@ use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
     Address, ClearanceStatus, ClientId, Date, Digest, Network, State, SubjectId,
-    charter::Role,
     clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clearance_status,
+    governance::Role,
     policy::{Label, ScreeningOutcome},
     subjects::Purpose,
 };

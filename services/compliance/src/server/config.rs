@@ -10,7 +10,7 @@ use std::{
 use anyhow::Result;
 use serde::Deserialize;
 use strongroom_cli::{cant_read, read_file};
-use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
+use strongroom_domain::{Asset, Digest, Network, PersonId, governance::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultConfig};
 use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
@@ -38,7 +38,7 @@ pub(crate) struct Config {
     pub(super) server: String,
     /// The hash of the log's first entry.
     pub(super) genesis: Digest,
-    /// This server's id in the charter: a machine with the role compliance, observer, or both.
+    /// This server's id in the governance configuration: a machine with the role compliance, observer, or both.
     pub(super) machine: PersonId,
     /// The directory of its key, which `strongroom key new` created.
     pub(super) key: PathBuf,
@@ -149,7 +149,7 @@ impl Config {
     /// pages.
     pub(crate) fn log_for(&self, person: PersonId) -> Result<VerifiedLog> {
         let log_copy = self.log_copy()?;
-        log_copy.read(|state| state.charter.in_force()?.may(person, &[Role::Compliance]))?;
+        log_copy.read(|state| state.governance.in_force()?.may(person, &[Role::Compliance]))?;
         Ok(log_copy)
     }
 

@@ -8,7 +8,7 @@ use strongroom_api::{
     config::{Limits, SignInConfig},
     connections::Serving,
     rest::{RateLimits, SignInState},
-    sign_in::{CharterFacts, SignIn, SignInParts},
+    sign_in::{GovernanceView, SignIn, SignInParts},
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_secrets::{IfExists, Sealer, Secret, write_durably};
@@ -45,7 +45,7 @@ impl Default for PagesConfig {
     }
 }
 
-/// Opens the accounts of the people who can sign in here. The charter says who they are.
+/// Opens the accounts of the people who can sign in here. The governance configuration says who they are.
 pub(super) async fn open(
     config: &Config,
     passphrase: Secret,
@@ -61,7 +61,7 @@ pub(super) async fn open(
         program: ServiceKind::Compliance,
         state,
         sealer,
-        charter: CharterFacts::new(move |see| log.read(see)),
+        governance: GovernanceView::new(move |see| log.read(see)),
         clock: Arc::new(clock::now),
         // If the accounts are lost, so is the list of used invitations. Then `SignIn` ends all invitations.
         has_served: served_mark.try_exists()?,

@@ -16,12 +16,12 @@ use crate::{
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, TransferId,
-    charter::Role,
     clearance::{
         AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
     },
     counterparties::Counterparty,
+    governance::Role,
     policy::Label,
     subjects::Purpose,
     transfer::{ClosedTransfer, Transfer},

@@ -14,7 +14,7 @@ use std::{
 use strongroom_api::{
     config::{Limits, SignInConfig},
     rest::{RateLimits, SignInState},
-    sign_in::{CharterFacts, SignIn, SignInParts},
+    sign_in::{GovernanceView, SignIn, SignInParts},
 };
 use strongroom_chains_testkit::{
     Steps as _,
@@ -32,9 +32,9 @@ use strongroom_compliance::{
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
-    charter::Role,
     clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::ClientStatus,
+    governance::Role,
     policy::ClientRules,
     proposal::SetClientStatus,
     subjects::Purpose,
@@ -86,7 +86,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
         program: ServiceKind::Compliance,
         state,
         sealer,
-        charter: CharterFacts::new(move |see| log.read(see)),
+        governance: GovernanceView::new(move |see| log.read(see)),
         clock: Arc::new(time),
         has_served: false,
     };

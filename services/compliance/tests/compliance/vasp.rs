@@ -38,11 +38,11 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, PersonId,
-    charter::{GovernanceQuorums, PeopleChange, Role},
     clearance::{Answered, ClearanceEvent, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
+    governance::{GovernanceQuorums, PeopleChange, Role},
     policy::{
         Cleared, ClientRules, ComplianceRules, KeepYears, Label, ListRules, RuleEffect,
         ScreeningOutcome, TravelRules,
@@ -105,9 +105,9 @@ fn require_travel_rule(ledger: &mut TestLedger) {
         ledger.receive(ids, n, amount);
     }
     keep_time(ledger);
-    let charter = ledger.state.charter.in_force().unwrap();
-    let compliance = charter.quorums.policy.clone();
-    let quorums = GovernanceQuorums { compliance, ..charter.quorums.clone() };
+    let governance = ledger.state.governance.in_force().unwrap();
+    let compliance = governance.quorums.policy.clone();
+    let quorums = GovernanceQuorums { compliance, ..governance.quorums.clone() };
     ledger.pass_proposal(Subject::People(PeopleChange::ChangeQuorums(quorums)));
     ledger.enroll_service_account(SERVER, Role::Compliance, None);
     let roles = [Role::Initiator, Role::Compliance].into();

@@ -5,17 +5,18 @@ use strongroom_compliance::private::{DirectiveSignature, Kind, OfficerDirective,
 use strongroom_domain::{PersonId, State, subjects::Purpose};
 use strongroom_domain_testkit::{
     TestLedger,
-    genesis::{self, charter_for, quorum, simulated_signer},
+    genesis::{self, governance_for, quorum, simulated_signer},
     names::{ANN, BEN, CAT, LOG, evidence, key_of, public},
 };
 
 const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
 
-/// A log whose charter lets two of three people decide for compliance.
+/// A log whose governance configuration lets two of three people decide for compliance.
 fn state() -> State {
-    let mut charter = charter_for(LOG, (1..=4).map(simulated_signer).collect(), genesis::policy());
-    charter.quorums.compliance = quorum(2, "board");
-    TestLedger::starting_at(day(0), charter).state
+    let mut governance =
+        governance_for(LOG, (1..=4).map(simulated_signer).collect(), genesis::policy());
+    governance.quorums.compliance = quorum(2, "board");
+    TestLedger::starting_at(day(0), governance).state
 }
 
 fn signed(order: &OfficerDirective, person: PersonId) -> DirectiveSignature {

@@ -38,7 +38,7 @@ impl Chain {
 
     /// Returns the confirmations that the policy demands. Without a number, nothing is ever final.
     pub(super) fn required_confirmations(&self, state: &State) -> Option<u32> {
-        state.charter.in_force().ok()?.policy.confirmations.get(&self.network).copied()
+        state.governance.in_force().ok()?.policy.confirmations.get(&self.network).copied()
     }
 
     pub(super) async fn tip_height(&self) -> Result<u64, StepError> {

@@ -28,8 +28,8 @@ use std::{
 };
 use strongroom_domain::{
     DepositId, Digest, Network, State, Stream, Timestamp, TransferId, awaits_observer,
-    charter::Role,
     fact_content,
+    governance::Role,
     observation::{ChainFact, MAX_FACTS},
 };
 use strongroom_rpc::ChainNode;
@@ -171,8 +171,8 @@ impl Job for Observer {
             Wakeup::Entry(Stream::Deposit(id)) => vec![ObserverItem::Deposit(id)],
             Wakeup::Entry(Stream::Transfer(id)) => vec![ObserverItem::Transfer(id)],
             Wakeup::Entry(Stream::Reconciliation | Stream::Reserves) => self.balance_items(),
-            // Earlier signatures don't count after a change of the charter.
-            Wakeup::Entry(Stream::Charter) => self.items(),
+            // Earlier signatures don't count after a change of the governance configuration.
+            Wakeup::Entry(Stream::Governance) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
         }
     }

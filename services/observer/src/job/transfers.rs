@@ -98,7 +98,7 @@ impl Observer {
         let fact = ChainFact::unpaid(state.transfers.get(&id)?)
             .filter(|fact| self.is_awaited(state, *fact))?;
         let context = TransferContext::from_state(state, id).ok()?;
-        let policy = &state.charter.in_force().ok()?.policy;
+        let policy = &state.governance.in_force().ok()?.policy;
         let attempts = context.decode_all().ok()?;
         let has_nonce = matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_)));
         let unpaying_transactions = context.attempts.complete.iter().filter(|(number, attempt)| {
@@ -184,7 +184,7 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     Some(ClaimedPayment {
         network,
         confirmed: payment.confirmed.clone(),
-        confirmations: *state.charter.in_force().ok()?.policy.confirmations.get(&network)?,
+        confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, ChainFact::Paid(id))?,
     })
 }

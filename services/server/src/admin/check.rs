@@ -122,8 +122,8 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
 
 async fn first_entry(config: &Config) -> Result<String> {
     let rows = log::audit_configured(config).await?.raw_after(0, 1).await?;
-    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server charter found`");
-    Ok(format!("{} has the charter", config.log_location()))
+    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server genesis found`");
+    Ok(format!("{} has the governance configuration", config.log_location()))
 }
 
 async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {

@@ -12,7 +12,7 @@ use strongroom_service::clock;
 
 use crate::admin::{
     log::server_state,
-    token::{days_from_now, read_charter},
+    token::{days_from_now, read_governance},
 };
 
 /// With a longer interval between comparisons, a theft can go unnoticed for more than a day.
@@ -46,13 +46,13 @@ fn reconciliation(config: &Config) -> Result<String> {
 
 /// Reports missing observers, and whatever else the policy in force leaves unlimited.
 fn policy(config: &Config) -> Result<String> {
-    let charter = read_charter(config)?;
-    let charter = charter.in_force()?;
-    let to_enroll = charter.observers_to_enroll();
+    let governance = read_governance(config)?;
+    let governance = governance.in_force()?;
+    let to_enroll = governance.observers_to_enroll();
     // With too few observers, it is beside the point that none of them may be away.
-    let enrolled = (to_enroll == 0).then(|| charter.observers().count());
-    let mut findings = lint_observers(&charter.policy, enrolled);
-    findings.extend(lint(&charter.policy, &charter.groups()));
+    let enrolled = (to_enroll == 0).then(|| governance.observers().count());
+    let mut findings = lint_observers(&governance.policy, enrolled);
+    findings.extend(lint(&governance.policy, &governance.groups()));
     let holes = findings.iter().filter(|finding| finding.kind == FindingKind::Hole);
     let mut warnings: Vec<_> =
         holes.map(|hole| format!("{}: {}", hole.rule, hole.reason)).collect();

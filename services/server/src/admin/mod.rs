@@ -3,10 +3,10 @@
 //! Secrets come from files, because arguments and the environment are visible to other users.
 
 mod backup;
-mod charter;
-mod charter_spec;
 mod check;
 mod config_file;
+mod genesis;
+mod governance_spec;
 mod hardening;
 mod identity;
 mod ledger;
@@ -43,15 +43,15 @@ pub struct ServerArguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Write a new server's configuration, charter and policy, and create its keys.
+    /// Write a new server's configuration, governance and policy, and create its keys.
     Setup(setup::ServerSetup),
     /// Try everything that the server needs, and say what to do.
     Check(check::ServerCheck),
     /// Store people's names for the server's pages, and their e-mail addresses. The log has only their ids.
     Names(StoreNames),
-    /// Draft and record the charter, with which a log begins.
+    /// Draft and record the log's genesis entry.
     #[command(subcommand)]
-    Charter(charter::CharterCommand),
+    Genesis(genesis::GenesisCommand),
     /// Copy, export and recover the log. Stop the server first, except for `export`.
     #[command(subcommand)]
     Ledger(ledger::LedgerCommand),
@@ -102,7 +102,7 @@ impl Command {
             Self::Setup(setup) => setup.run(say),
             Self::Check(check) => check.run(say),
             Self::Names(names) => names.run(say),
-            Self::Charter(charter) => charter.run(say),
+            Self::Genesis(genesis) => genesis.run(say),
             Self::Ledger(ledger) => ledger.run(say),
             Self::Identity(identity) => identity.run(say),
             Self::Backup(backup) => backup.run(say),

@@ -34,7 +34,7 @@ impl PolicyCommand {
 
 fn show(config: &ServerConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
     let state = log::state(&config.read()?)?;
-    let policy = &state.charter.in_force()?.policy;
+    let policy = &state.governance.in_force()?.policy;
     say.text(&format!("# Version {} of the policy.\n", policy.version))?;
     say.text(&policy_file::write(policy)?)
 }
@@ -51,8 +51,8 @@ impl PolicyAndLog {
     fn lint(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let state = log::state(&self.config.read()?)?;
-        let charter = state.charter.in_force()?;
-        print_findings(&policy, &charter.groups(), Some(charter.observers().count()), say)
+        let governance = state.governance.in_force()?;
+        print_findings(&policy, &governance.groups(), Some(governance.observers().count()), say)
     }
 
     fn dry_run(&self, say: &mut CliOutput<'_>) -> Result<()> {

@@ -28,10 +28,10 @@ pub(crate) fn rehearse(
         Some(requested)
     })?;
     let Requested { intent, maker, client, refills, decision: then, .. } = requested;
-    let charter = before.charter.in_force().ok()?;
+    let governance = before.governance.in_force().ok()?;
     let wallet_tier = before.wallets.get(&intent.wallet)?.active().ok()?.tier;
-    let groups = charter.groups();
-    let since = since(policy, &charter.destinations_since);
+    let groups = governance.groups();
+    let since = since(policy, &governance.destinations_since);
     let proposed = policy.evaluate(&PolicyInput {
         intent,
         maker: *maker,

@@ -95,7 +95,7 @@ impl ReportExport {
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(not_written)?;
         let digest = report.write(&self.out).map_err(not_written)?;
-        let text = statement::evidence(audited.state().charter.in_force()?.log, digest);
+        let text = statement::evidence(audited.state().governance.in_force()?.log, digest);
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;

@@ -115,7 +115,7 @@ fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         owed.note(before, recorded);
         Ok(())
     })?;
-    let charter = audited.state().charter.in_force()?;
+    let governance = audited.state().governance.in_force()?;
     let reserves = &audited.state().reserves;
     let open = reserves.open().filter(|open| !open.trees.is_empty());
     let (Some(open), Some((facts, claims))) = (open, owed.found()) else {
@@ -123,7 +123,7 @@ fn hide(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
                           `strongroom reserves status`";
         return Err(not_written(reason));
     };
-    let secret = keys.epoch_secret(charter.log, &charter.log_key, open.number);
+    let secret = keys.epoch_secret(governance.log, &governance.log_key, open.number);
     let secret = secret.map_err(not_written)?;
     let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
     let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
@@ -199,8 +199,8 @@ impl SealedEpoch {
             Some(hidden.commitments)
         });
         Some(Self {
-            log: before.charter.in_force().ok()?.log,
-            log_key: before.charter.in_force().ok()?.log_key.clone(),
+            log: before.governance.in_force().ok()?.log,
+            log_key: before.governance.in_force().ok()?.log_key.clone(),
             position: recorded.head.position.get(),
             hidden,
             facts: facts.clone(),

@@ -14,7 +14,7 @@ use strongroom_cli::{CliOutput, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     Actor, Command, Head,
-    charter::{LogResumed, Resumption},
+    governance::{LogResumed, Resumption},
 };
 use strongroom_service::clock;
 
@@ -75,10 +75,10 @@ impl Draft {
         let resumption = wait_for(async {
             let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
             let drafted = bus.read(|state| {
-                let charter = state.charter.in_force()?;
+                let governance = state.governance.in_force()?;
                 anyhow::Ok(Resumption {
-                    log: charter.log,
-                    number: self.number.unwrap_or(charter.resumptions.saturating_add(1)),
+                    log: governance.log,
+                    number: self.number.unwrap_or(governance.resumptions.saturating_add(1)),
                     abandoned: self.abandoned,
                     from: state.head,
                 })
@@ -103,8 +103,8 @@ impl Apply {
         let position = wait_for(async {
             let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
             bus.read(|state| {
-                let charter = state.charter.in_force()?;
-                certificate.check(charter, state.head)
+                let governance = state.governance.in_force()?;
+                certificate.check(governance, state.head)
             })?;
             out.write(&serde_json::to_vec_pretty(&certificate)?)?;
             let command = Command::ResumeLog(certificate.clone());

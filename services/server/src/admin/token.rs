@@ -1,4 +1,4 @@
-//! `strongroom-server token`: API tokens, with which programs send requests in the name of a person or machine of the charter.
+//! `strongroom-server token`: API tokens, with which programs send requests in the name of a person or machine of the governance configuration.
 //! A token is written to a file that only its owner can read.
 
 use std::{collections::BTreeSet, path::PathBuf};
@@ -15,7 +15,7 @@ use strongroom_cli::{CliOutput, wait_for};
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
     Aggregate as _, ClientId, ErrorCode, Event, PersonId, RecordedEntry, Refusal, Timestamp,
-    charter::{Charter, Role},
+    governance::{Governance, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
 use strongroom_service::clock;
@@ -37,7 +37,7 @@ pub(crate) fn days_from_now(days: u16) -> Timestamp {
 
 #[derive(Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token for a person or machine of the charter.
+    /// Create a token for a person or machine of the governance configuration.
     Issue(TokenIssue),
     /// Revoke a token. All servers of the log refuse it at once.
     Revoke {
@@ -54,7 +54,7 @@ pub(crate) enum TokenCommand {
 pub(crate) struct TokenIssue {
     #[command(flatten)]
     config: ServerConfigFile,
-    /// The person's id in the charter.
+    /// The person's id in the governance configuration.
     #[arg(long)]
     person: PersonId,
     /// The roles for which the token can be used. The person must have them.
@@ -79,7 +79,7 @@ pub(crate) struct TokenIssue {
 
 fn parse_role(text: &str) -> Result<Role, String> {
     role_of(text).ok_or_else(|| {
-        "expected a role of the charter, such as initiator, approver or auditor".to_owned()
+        "expected a role of the governance configuration, such as initiator, approver or auditor".to_owned()
     })
 }
 
@@ -124,42 +124,42 @@ impl TokenIssue {
     fn check_roles(&self, config: &Config) -> Result<()> {
         let roles = &self.roles.iter().copied().collect::<BTreeSet<_>>();
         let person = self.person;
-        let charter = read_charter(config)?;
-        let charter_in_force = charter.in_force()?;
-        let machine = charter_in_force.machines.get(&person).map(|machine| &machine.roles);
-        let charter_roles =
-            charter_in_force.people.get(&person).map(|person| &person.roles).or(machine);
-        if charter_roles.is_some_and(|charter_roles| roles.is_subset(charter_roles)) {
+        let governance = read_governance(config)?;
+        let active_governance = governance.in_force()?;
+        let machine = active_governance.machines.get(&person).map(|machine| &machine.roles);
+        let governance_roles =
+            active_governance.people.get(&person).map(|person| &person.roles).or(machine);
+        if governance_roles.is_some_and(|governance_roles| roles.is_subset(governance_roles)) {
             return Ok(());
         }
         let names = |roles: &BTreeSet<Role>| {
             roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(", ")
         };
-        let reason = match charter_roles {
-            Some(charter_roles) => format!(
-                "the charter gives {person} the roles {}, so a token can't have the roles {}",
-                names(charter_roles),
+        let reason = match governance_roles {
+            Some(governance_roles) => format!(
+                "the governance configuration gives {person} the roles {}, so a token can't have the roles {}",
+                names(governance_roles),
                 names(roles)
             ),
-            None => format!("the charter has no person or machine {person}"),
+            None => format!("the governance configuration has no person or machine {person}"),
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
 }
 
-/// Follows only the charter's events, which is much faster than verifying the log.
-pub(crate) fn read_charter(config: &Config) -> Result<Charter> {
-    let mut charter = Charter::default();
+/// Follows only the governance configuration's events, which is much faster than verifying the log.
+pub(crate) fn read_governance(config: &Config) -> Result<Governance> {
+    let mut governance = Governance::default();
     each_row(config, |row| {
         let Some(entry) = read_entry(row) else { return Ok(()) };
         for (_, event) in &entry.events {
-            let Event::Charter(event) = event else { continue };
-            let evolved = charter.evolve(event, entry.time);
-            evolved.map_err(|error| Refusal::new(ErrorCode::CharterState, error.to_string()))?;
+            let Event::Governance(event) = event else { continue };
+            let evolved = governance.evolve(event, entry.time);
+            evolved.map_err(|error| Refusal::new(ErrorCode::GovernanceState, error.to_string()))?;
         }
         Ok(())
     })?;
-    Ok(charter)
+    Ok(governance)
 }
 
 /// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The

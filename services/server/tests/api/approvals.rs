@@ -3,7 +3,7 @@
 
 use serde_json::json;
 use strongroom_cli::{Approve, CliOutput, UserConfigFile};
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 
 use crate::home::{Running, ServerHome, payment, person};
 

@@ -1,4 +1,4 @@
-//! From an empty folder to a log that is served. Its first entry is the charter, which the people of the board have
+//! From an empty folder to a log that is served. Its first entry is the governance configuration, which the people of the board have
 //! signed.
 
 use std::path::Path;
@@ -12,13 +12,13 @@ use crate::home::{ServerHome, admin, cli, key_config, person};
 async fn the_log_begins_with_what_founding_printed() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let charter = server.get(&home.token("eve"), "/charter").await;
-    assert_eq!(charter.text("genesis"), home.genesis);
-    assert_eq!(charter.body["charter"]["name"], "test-house");
-    assert_eq!(charter.body["edition"], strongroom_domain::charter::NEWEST_EDITION);
-    assert_eq!(charter.body["charter"]["people"].as_array().unwrap().len(), 6);
+    let governance = server.get(&home.token("eve"), "/governance").await;
+    assert_eq!(governance.text("genesis"), home.genesis);
+    assert_eq!(governance.body["governance"]["name"], "test-house");
+    assert_eq!(governance.body["edition"], strongroom_domain::governance::NEWEST_EDITION);
+    assert_eq!(governance.body["governance"]["people"].as_array().unwrap().len(), 6);
     // The names of people aren't in the log.
-    assert!(!charter.body.to_string().contains("\"ada\""));
+    assert!(!governance.body.to_string().contains("\"ada\""));
     server.stop().await;
 }
 
@@ -29,10 +29,10 @@ fn a_log_can_be_founded_only_once() {
     let signatures = ["ada.signature", "bob.signature", "cyd.signature"].map(path);
     let config = path("founding.toml");
     let draft = path("draft.json");
-    let command = ["charter", "found", "--config", &config, "--draft", &draft];
+    let command = ["genesis", "found", "--config", &config, "--draft", &draft];
     let signatures: Vec<_> = signatures.iter().map(String::as_str).collect();
     let refused = admin(&[&command[..], &signatures].concat()).unwrap_err();
-    assert!(refused.to_string().contains("charter-state"), "{refused}");
+    assert!(refused.to_string().contains("governance-state"), "{refused}");
 }
 
 /// It can be read first.
@@ -40,14 +40,14 @@ fn a_log_can_be_founded_only_once() {
 fn only_its_people_can_sign_the_founding_statement() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
-    let shown = admin(&["charter", "show", &path("draft.json")]).unwrap();
+    let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
     let shown = shown.as_str().unwrap();
     assert!(shown.starts_with("Strongroom founding statement, version 1\n"));
     assert!(shown.contains("key ceremonies needs 2 of board"));
     let public = cli(&["key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
     let bob = key_config(&home.path(""), "bob");
-    let command = ["charter", "sign", &path("draft.json"), "--yes", "--config", &bob];
+    let command = ["genesis", "sign", &path("draft.json"), "--yes", "--config", &bob];
     let refused = cli(&[&command[..], &["--out", &path("forged")]].concat());
     assert!(refused.unwrap_err().to_string().contains("approval-key-unknown"));
 }
@@ -81,7 +81,7 @@ async fn a_server_does_not_start_if_others_can_read_its_data() {
 }
 
 #[test]
-fn a_token_gives_only_roles_that_the_charter_gives() {
+fn a_token_gives_only_roles_that_the_governance_config_gives() {
     use std::os::unix::fs::PermissionsExt as _;
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
@@ -109,7 +109,7 @@ fn a_token_gives_only_roles_that_the_charter_gives() {
 }
 
 #[tokio::test]
-async fn a_missing_charter_or_an_unknown_setting_prevents_the_start() {
+async fn a_missing_governance_config_or_an_unknown_setting_prevents_the_start() {
     let home = ServerHome::new();
     std::fs::remove_file(home.path("data/log.db")).unwrap();
     for leftover in ["data/log.db-wal", "data/log.db-shm"] {
@@ -119,7 +119,7 @@ async fn a_missing_charter_or_an_unknown_setting_prevents_the_start() {
     let text = "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n";
     std::fs::write(&file, text).unwrap();
     let refused = refusal(&file).await;
-    assert!(refused.contains("no charter yet"), "{refused}");
+    assert!(refused.contains("no governance configuration yet"), "{refused}");
     std::fs::write(&file, format!("{text}colour = \"red\"\n")).unwrap();
     assert!(Config::read(&file).unwrap_err().to_string().contains("unknown field `colour`"));
 }

@@ -19,14 +19,14 @@ async fn reads_and_mutations_are_those_of_rest() {
     let query = format!(
         "{{ me {{ roles }} wallet(id: \"{}\") {{ wallet {{ network }} addresses {{ path }} }}
             account(id: \"{}\") {{ account {{ available }} }} balances {{ balanced }}
-            charter {{ genesis }} policy {{ version }} logHead {{ position }}
+            governance {{ genesis }} policy {{ version }} logHead {{ position }}
             keys(limit: 5) {{ items {{ state }} }} approvals {{ items {{ proposal }} }} }}",
         home.wallet, home.account
     );
     let answer = server.graphql(&eve, &query).await;
     assert!(answer["errors"].is_null(), "{answer}");
     assert_eq!(answer["data"]["account"]["account"]["available"], "100000000");
-    assert_eq!(answer["data"]["charter"]["genesis"], home.genesis);
+    assert_eq!(answer["data"]["governance"]["genesis"], home.genesis);
     assert_eq!(answer["data"]["keys"]["items"].as_array().unwrap().len(), 3);
     let pay = |to| {
         let request = payment(home.account, home.wallet, 5000, to);
@@ -154,7 +154,7 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let mut socket = subscribe(&server, &ian).await;
-    // Ian stays in the charter, so his token is still valid. But it doesn't have his new role.
+    // Ian stays in the governance configuration, so his token is still valid. But it doesn't have his new role.
     let rights = json!({ "person": person("ian"), "roles": ["auditor"], "groups": [] });
     let body = json!({ "subject": { "people": { "change-rights": rights } } });
     let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");

@@ -64,7 +64,7 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     }
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
-    let status = async |name| server.get(&home.token(name), "/charter").await.status;
+    let status = async |name| server.get(&home.token(name), "/governance").await.status;
     assert_eq!(status("yearly").await, 200);
     clock.pass(366 * 86_400);
     assert_eq!([status("yearly").await, status("endless").await], [401, 200]);

@@ -8,7 +8,7 @@ use crate::{
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use serde_json::json;
 use std::net::SocketAddr;
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpSocket, TcpStream},

@@ -4,7 +4,7 @@ use std::{process::Stdio, time::Duration};
 
 use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::charter::Role;
+use strongroom_domain::governance::Role;
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
     process::{Child, ChildStdout, Command},

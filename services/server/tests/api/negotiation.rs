@@ -81,7 +81,7 @@ async fn nothing_is_compressed_for_a_session() {
     let mut ada = Browser::new(&server);
     let enrolled = ada.enrol_passkey(&invitation, "ada").await;
     ada.enter(enrolled);
-    for path in ["/api/v1/session", "/api/v1/charter", "/approvals"] {
+    for path in ["/api/v1/session", "/api/v1/governance", "/approvals"] {
         let reply = ada.send("GET", path, &[("accept-encoding", "gzip")], &Value::Null).await;
         assert_eq!(reply.status, 200, "{path}");
         assert!(!reply.headers.contains_key("content-encoding"), "{path}");

@@ -9,10 +9,10 @@ use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Digest, LogId, Network, PersonId, WalletId,
-    charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
+    governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
     observation::{ChainFact, MAX_FACTS, Observation},
     policy::Cleared,
     statement,
@@ -87,7 +87,7 @@ impl AwaitedDeposit {
             bus.read(|state| Self {
                 id,
                 content: fact_content(state, ChainFact::Deposit(id)).unwrap(),
-                log: state.charter.in_force().unwrap().log,
+                log: state.governance.in_force().unwrap().log,
             })
         })
     }

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     Amount, Command, DifferenceId, Network,
-    charter::Role,
     deposit::BlockRef,
+    governance::Role,
     reconciliation::{DifferenceFound, DifferenceKind},
 };
 use strongroom_projections::TRANSFERS;

@@ -25,7 +25,7 @@ fn log_of(home: &ServerHome, origin: &str) -> LogVerifier {
 pub(crate) fn origin(home: &ServerHome) -> String {
     let draft: serde_json::Value =
         serde_json::from_slice(&fs::read(home.path("draft.json")).unwrap()).unwrap();
-    format!("strongroom/{}", draft["charter"]["log"].as_str().unwrap())
+    format!("strongroom/{}", draft["governance"]["log"].as_str().unwrap())
 }
 
 /// Starts a server, and the outside witnesses without which no checkpoint counts.
@@ -274,7 +274,7 @@ async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
 /// A quorum adds and removes witnesses, while their addresses are in a file. Neither may stop the
 /// server.
 #[tokio::test]
-async fn a_witness_that_the_charter_does_not_name_stops_no_server() {
+async fn a_witness_that_the_governance_config_does_not_name_stops_no_server() {
     let home = ServerHome::new();
     let stranger = "[[witnesses]]\nname = \"four.example\"\nurl = \"https://four.example\"\n";
     let server = home.serve_with(stranger).await;

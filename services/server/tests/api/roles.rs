@@ -11,7 +11,7 @@ use strongroom_api::{
     },
 };
 use strongroom_credentials::ApiTokenId;
-use strongroom_domain::{Timestamp, charter::Role};
+use strongroom_domain::{Timestamp, governance::Role};
 
 use crate::home::{PEOPLE, ServerHome, person};
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 async fn the_server_refuses_an_edition_that_it_does_not_know() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
+    let edition = strongroom_domain::governance::NEWEST_EDITION + 1;
     let body = json!({ "subject": { "people": { "change-edition": { "edition": edition } } } });
     let response = server.post(&home.token("ian"), "/proposals", "p", &body).await;
     assert_eq!(response.body["rule"], "edition", "{response:?}");
@@ -125,7 +125,7 @@ async fn signers_show_whether_their_program_is_admitted() {
         assert_eq!(response.status, 200, "{response:?}");
     }
 
-    assert_eq!(server.get(&eve, "/charter").await.body["programs"], programs);
+    assert_eq!(server.get(&eve, "/governance").await.body["programs"], programs);
     assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], false);
     assert!(server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
     server.stop().await;

@@ -2,7 +2,7 @@
 
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::{
-    charter::LogResumed,
+    governance::LogResumed,
     protocol::{SignerRequest, SignerResponse},
 };
 

@@ -4,7 +4,7 @@ use strongroom_chains::{
     bitcoin::multisig::{Descriptor, KeyExpression},
     parse_address,
 };
-use strongroom_domain::{Network, SignerId, call::Function, charter::LogPin};
+use strongroom_domain::{Network, SignerId, call::Function, governance::LogPin};
 use strongroom_signer::offline::SpendProofStatement;
 
 pub(super) fn read(bytes: &[u8]) -> bool {

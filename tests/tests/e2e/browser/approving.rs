@@ -10,7 +10,7 @@ use strongroom_sandbox::logged::events;
 
 use super::NETWORK;
 
-/// Chromium's warning about a page that accepts only P-256 keys, as the charter does.
+/// Chromium's warning about a page that accepts only P-256 keys, as the governance configuration does.
 pub(super) const ONE_ALGORITHM: &str =
     "pubKeyCredParams is missing at least one of the default algorithm";
 

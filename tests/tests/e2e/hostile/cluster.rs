@@ -5,7 +5,7 @@
 use strongroom_chains::{SignedTx, TransferContext};
 use strongroom_domain::{
     Command, FundsModel, KeyId, Network, SignerId, Timestamp, TransferId,
-    charter::Enrolment,
+    governance::Enrolment,
     key::{KeyScheme, Protocol},
     protocol::{LogEntry, SignerResponse},
     signer::ProgramReport,

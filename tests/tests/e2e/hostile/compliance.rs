@@ -5,13 +5,13 @@
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::charter::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature};
 use strongroom_domain::clearance::{
     AddressOwnershipProof, Answered, ClearanceEvent, ScreeningAuthor, ScreeningCheck,
     ScreeningSubject, ScreeningVerdict,
 };
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
+use strongroom_domain::governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature};
 use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
     self, ClientRules, ComplianceRules, KeepYears, ListRules, Policy, RuleEffect, ScreeningOutcome,

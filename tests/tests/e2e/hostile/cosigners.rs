@@ -125,7 +125,7 @@ impl Cluster {
     fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
         let places = CosignerSet::from_key(&active).unwrap();
-        let log = self.ledger.state.charter.in_force().unwrap().log;
+        let log = self.ledger.state.governance.in_force().unwrap().log;
         let text = statement::spend_proof(log, key, 1, active.proven_as());
         let digest = spend_proof::digest(&text);
         // Branch 2 is for spend proofs, and 1 is the epoch.

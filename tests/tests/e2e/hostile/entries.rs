@@ -101,10 +101,10 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             written(ledger, before)
         }),
         ("chain-command-that-nobody-knows", |ledger, _| {
-            payload(ledger, r#"["trust-me",["charter","charter.founded",{}]]"#)
+            payload(ledger, r#"["trust-me",["governance","governance.founded",{}]]"#)
         }),
         ("chain-event-that-nobody-knows", |ledger, _| {
-            payload(ledger, r#"["open-reserves",["charter","charter.trust-me",{}]]"#)
+            payload(ledger, r#"["open-reserves",["governance","governance.trust-me",{}]]"#)
         }),
         ("chain-event-spelled-otherwise", |ledger, wallet| {
             let (account, transfer) = (wallet.account, wallet.intent().transfer);

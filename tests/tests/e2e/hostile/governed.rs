@@ -4,8 +4,8 @@
 //! Many cases decide a command by a state in which it is allowed, and write the result into a log in
 //! which it isn't. There, `f` writes the log and `c` is a wallet.
 
-use strongroom_domain::charter::{CharterEvent, PeopleChange, PolicyTightened, Role};
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
+use strongroom_domain::governance::{GovernanceEvent, PeopleChange, PolicyTightened, Role};
 use strongroom_domain::policy::{
     Approvals, Delay, Destination, LimitPer, Policy, PolicyRule, RuleEffect, Scope, Threshold,
     Velocity, VelocityLimit,
@@ -145,7 +145,7 @@ pub(super) fn request(
 }
 
 pub(super) fn next(ledger: &TestLedger) -> Policy {
-    let mut policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
@@ -155,8 +155,8 @@ pub(super) fn tightened(f: &mut TestLedger, policy: Policy, officer: PersonId) -
     let command = Command::TightenPolicy { policy: policy.clone(), person: officer };
     f.force_event(
         command,
-        Stream::Charter,
-        CharterEvent::from(PolicyTightened { person: officer, policy }),
+        Stream::Governance,
+        GovernanceEvent::from(PolicyTightened { person: officer, policy }),
     );
     written(f, before)
 }
@@ -320,7 +320,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
 
 /// The limited destination.
 pub(super) fn second_of(ledger: &TestLedger) -> Address {
-    let policy = ledger.state.charter.in_force().unwrap().policy.clone();
+    let policy = ledger.state.governance.in_force().unwrap().policy.clone();
     let destination =
         policy.destinations.iter().find(|destination| destination.label == label("second"));
     destination.unwrap().address.clone()

@@ -12,7 +12,7 @@ use rustls::{
 };
 use strongroom_domain::{
     Head, KeyId, TransferId,
-    charter::TlsPublicKey,
+    governance::TlsPublicKey,
     protocol::{LogEntry, SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;

@@ -5,9 +5,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use strongroom_chains::{WalletContext, ethereum, family};
-use strongroom_domain::charter::PeopleChange;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
+use strongroom_domain::governance::PeopleChange;
 use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
@@ -265,7 +265,7 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     for file in ["log.jsonl", "journal"] {
         std::fs::write(cluster.signers[0].data.join(file), "").unwrap();
     }
-    // An operator configured a charter in which another key has the signer's place.
+    // An operator configured a governance configuration in which another key has the signer's place.
     let mut enrolments = cluster.enrolments();
     let stranger = ed25519_dalek::SigningKey::generate(&mut rand::rngs::OsRng);
     enrolments[0].identity_key = public(&stranger);
@@ -275,7 +275,7 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
     cluster.restart(0);
     let reply = cluster.link(0).push(&other.wire_entries());
-    answers("time-charter-with-its-id-under-another-key", &reply);
+    answers("time-genesis-with-its-id-under-another-key", &reply);
     std::fs::write(&pinned, mine).unwrap();
     cluster.restart(0);
     cluster.pays(&wallet);

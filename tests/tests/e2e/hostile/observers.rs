@@ -9,12 +9,12 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, PersonId, ProposalId,
     Spends, Stream, TransferId,
-    charter::{
-        GovernanceQuorums, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature,
-    },
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
+    governance::{
+        GovernanceQuorums, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature,
+    },
     key::Protocol,
     observation::{ChainFact, Observation, Observed, ObservedBy},
     policy::{Cleared, Destination, FeeCap, PolicyRule, Scope},
@@ -319,7 +319,7 @@ fn cancelled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, 
 /// Authorises a payment on Tron. Returns the transfer, and the command for its second attempt. The bytes are not
 /// transactions, because signers read them only when they are asked to sign.
 fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, Command) {
-    let destinations = &ledger.state.charter.in_force().unwrap().policy.destinations;
+    let destinations = &ledger.state.governance.in_force().unwrap().policy.destinations;
     let listed = destinations.iter().find(|listed| listed.network == tron.network).unwrap();
     let transfer = TransferId(Uuid::now_v7());
     let intent = Intent {

@@ -4,7 +4,7 @@
 use std::env;
 use std::process::Command;
 
-use strongroom_domain::charter::{Enrolment, SignerConnectivity};
+use strongroom_domain::governance::{Enrolment, SignerConnectivity};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain_testkit::{
     TestLedger,

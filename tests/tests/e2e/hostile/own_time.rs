@@ -150,7 +150,7 @@ fn payments_that_are_read_together_share_a_limit() {
     answers("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
     cluster.pays(&wallet);
 
-    let majority = cluster.ledger.state.charter.in_force().unwrap().cosignatures(1);
+    let majority = cluster.ledger.state.governance.in_force().unwrap().cosignatures(1);
     let few = cluster.ledger.witnessed_then(places.1, 0..majority - 1, soon);
     answers("clock-limit-with-an-old-checkpoint-of-too-few", &link.ask(&few));
     cluster.pays(&wallet);

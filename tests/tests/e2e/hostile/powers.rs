@@ -22,7 +22,7 @@ use strongroom_domain::wallet::{AddressDerived, Utxo, UtxosReserved, WalletEvent
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, Command, DifferenceId, Event, Intent,
     KeyId, Network, ProposalId, SignerId, Spends, Stream, Timestamp, WalletId,
-    charter::CharterEvent, charter::PolicyChanged,
+    governance::GovernanceEvent, governance::PolicyChanged,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -67,8 +67,8 @@ fn another_question(
 fn enacted(ledger: &mut TestLedger, proposal: ProposalId) {
     let mut policy = next(ledger);
     policy.destinations.clear();
-    let changed = CharterEvent::from(PolicyChanged { proposal, policy });
-    ledger.force_event(Command::EnactPolicy { proposal }, Stream::Charter, changed);
+    let changed = GovernanceEvent::from(PolicyChanged { proposal, policy });
+    ledger.force_event(Command::EnactPolicy { proposal }, Stream::Governance, changed);
 }
 
 /// Opens a proposal with changed fields.
@@ -183,7 +183,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             enacted(f, proposal);
             written(f, before)
         }),
-        ("power-second-charter", |f, _| {
+        ("power-second-genesis", |f, _| {
             let before = f.head();
             let other = ledger_for(Vec::new(), f.now);
             f.force_payload(other.entries[0].payload.clone());

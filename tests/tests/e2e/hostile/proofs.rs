@@ -171,7 +171,7 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
 /// Each holder signs its part of the proof, and the log accepts the result.
 pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
-    let log = cluster.ledger.state.charter.in_force().unwrap().log;
+    let log = cluster.ledger.state.governance.in_force().unwrap().log;
     let text = statement::spend_proof(log, key, 1, &active.public_key);
     let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
         let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
@@ -255,7 +255,7 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
 /// What the key of a wallet signs for the open proof.
 fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String) {
     let state = &cluster.ledger.state;
-    let log = state.charter.in_force().unwrap().log;
+    let log = state.governance.in_force().unwrap().log;
     let open = state.reserves.open().unwrap();
     let text = statement::reserve_proof(log, open, wallet.id).unwrap();
     (WalletContext::from_state(state, wallet.id).unwrap().sender(), text)

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_domain::{Bytes, Digest, LogId, Timestamp, charter, signer::ProgramReport};
+use strongroom_domain::{Bytes, Digest, LogId, Timestamp, governance, signer::ProgramReport};
 use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::{
@@ -28,7 +28,7 @@ use strongroom_transport::TlsKey;
 use super::link::Link;
 
 /// Creates a signer's files, like `strongroom-signer setup`.
-pub(super) fn init(data: &Path, name: &str) -> charter::Enrolment {
+pub(super) fn init(data: &Path, name: &str) -> governance::Enrolment {
     let enrolment = Identity::create_under(data, name, &quick_key()).unwrap();
     Journal::create(&data.join("journal")).unwrap();
     LogCopy::create(&data.join("log.jsonl")).unwrap();
@@ -57,7 +57,7 @@ pub(super) struct ConnectedSigner {
     root: PathBuf,
     number: usize,
     pub(super) data: PathBuf,
-    pub(super) enrolment: charter::Enrolment,
+    pub(super) enrolment: governance::Enrolment,
     identity: Arc<Identity>,
     host: Host,
 }
@@ -96,7 +96,9 @@ impl ConnectedSigner {
 
     /// Configures the genesis entry of the log that the signer will follow, and its server.
     pub(super) fn pin(&self, genesis: Digest, server: &TlsKey) {
-        PinnedServers::new(&self.data).replace(charter::TlsPublicKey(server.public_key())).unwrap();
+        PinnedServers::new(&self.data)
+            .replace(governance::TlsPublicKey(server.public_key()))
+            .unwrap();
         std::fs::write(self.data.join("genesis"), format!("{genesis}\n")).unwrap();
     }
 

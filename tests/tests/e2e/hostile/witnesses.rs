@@ -6,8 +6,8 @@
 //! cosigned what a signer does alone with a key. If two signers use a key together, eight must have, so that one
 //! malicious witness can't help two histories to enough cosignatures.
 
-use strongroom_domain::charter::{LogResumed, Resumption};
 use strongroom_domain::freeze::{self, FreezeScope};
+use strongroom_domain::governance::{LogResumed, Resumption};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Command, FreezeId, Head, Network, Timestamp, TransferId};
 use strongroom_domain_testkit::{
@@ -170,7 +170,7 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
 
 /// A certificate that two of the quorum sign, to continue the log from the end of `ledger`.
 pub(super) fn certificate(ledger: &TestLedger, abandoned: Head) -> LogResumed {
-    let standing = ledger.state.charter.in_force().unwrap();
+    let standing = ledger.state.governance.in_force().unwrap();
     let log = standing.log;
     let number = standing.resumptions + 1;
     let resumption = Resumption { log, number, abandoned, from: ledger.head() };

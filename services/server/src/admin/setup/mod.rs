@@ -1,4 +1,4 @@
-//! `strongroom-server setup`: writes a new server's settings, charter and policy for people to read and change, and creates its
+//! `strongroom-server setup`: writes a new server's settings, governance configuration and policy for people to read and change, and creates its
 //! keys. It keeps every file that exists, so it can be run again after an interruption.
 
 mod logins;
@@ -25,7 +25,7 @@ use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase};
 use strongroom_store::LogLocation;
 
 use crate::{
-    admin::{ServerConfigFile, charter_spec::Card, log},
+    admin::{ServerConfigFile, governance_spec::Card, log},
     data_directory::DataDirectory,
 };
 
@@ -107,7 +107,7 @@ impl ServerSetup {
         messages.text(&format!(
             "The server's keys are in {}. Keep a copy of {} elsewhere.\n\
              Deposits on public networks are credited only once an observer runs (docs/operate/observers.md).\n\
-             Read charter.toml and policy.toml, add a destination, and run `strongroom-server charter draft`.\n",
+             Read governance.toml and policy.toml, add a destination, and run `strongroom-server genesis draft`.\n",
             data.display(),
             config.passphrase_file.display()
         ))
@@ -127,7 +127,7 @@ impl ServerSetup {
         let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
         let config = path::absolute(&self.config.config)?;
         let files = [
-            (config.with_file_name("charter.toml"), templates::charter(&cards)?),
+            (config.with_file_name("governance.toml"), templates::governance(&cards)?),
             (config.with_file_name("policy.toml"), templates::policy(&networks)?),
             (config.clone(), templates::settings(self, &cards, &nodes)),
         ];

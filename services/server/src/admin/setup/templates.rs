@@ -1,4 +1,4 @@
-//! The texts of the files that `strongroom-server setup` writes. Charter and policy are the examples of the documentation,
+//! The texts of the files that `strongroom-server setup` writes. Governance and policy are the examples of the documentation,
 //! with this institution's cards and networks.
 
 use std::{
@@ -11,9 +11,9 @@ use strongroom_cli::{card::ApproverCard, policy_file};
 use strongroom_domain::Network;
 
 use super::{NodeArgument, ServerSetup};
-use crate::admin::charter_spec::Card;
+use crate::admin::governance_spec::Card;
 
-const CHARTER: &str = include_str!("../../../../../docs/operate/charter.example.toml");
+const GOVERNANCE: &str = include_str!("../../../../../docs/operate/governance.example.toml");
 const POLICY: &str = include_str!("../../../../../docs/operate/policy.example.toml");
 
 /// Where the package has the controls.
@@ -48,8 +48,8 @@ fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> 
     Ok(example.split_at(index.with_context(|| format!("the example lacks `{line}`"))?))
 }
 
-pub(super) fn charter(cards: &[(PathBuf, Card)]) -> Result<String> {
-    let (head, rest) = split_before(CHARTER, "signers = ")?;
+pub(super) fn governance(cards: &[(PathBuf, Card)]) -> Result<String> {
+    let (head, rest) = split_before(GOVERNANCE, "signers = ")?;
     let (_, rest) = split_before(rest, "\n# Who must agree.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
     let mut signers = String::new();
@@ -172,7 +172,7 @@ pub(super) fn settings(
                 writeln!(text, "user = {}\npassword_file = \"{network}.password\"", quoted(user));
         }
     }
-    // The charter makes every approver an officer, who can resolve differences.
+    // The governance configuration makes every approver an officer, who can resolve differences.
     let first_approver = cards.iter().find_map(|(_, card)| match card {
         Card::Approver { approver } => Some(approver),
         Card::Signer { .. } => None,
@@ -196,13 +196,13 @@ mod tests {
     use serde_json::json;
     use strongroom_domain::{
         Bytes,
-        charter::{CharterInForce, ML_DSA_44_KEY_BYTES},
+        governance::{ActiveGovernance, ML_DSA_44_KEY_BYTES},
         policy::{lint, lint_observers},
     };
     use uuid::Uuid;
 
     use super::*;
-    use crate::admin::charter_spec::{CharterSpec, LogKeys};
+    use crate::admin::governance_spec::{GovernanceSpec, LogKeys};
 
     fn key(seed: u8) -> Bytes {
         Bytes(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes().to_vec())
@@ -231,9 +231,10 @@ mod tests {
                 .unwrap();
         }
         let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };
-        let drafted = CharterSpec::parse(CHARTER).unwrap().draft(folder.path(), log_keys).unwrap();
-        let charter = CharterInForce::from(&drafted.charter);
-        assert_eq!(lint(&charter.policy, &charter.groups()), []);
+        let drafted =
+            GovernanceSpec::parse(GOVERNANCE).unwrap().draft(folder.path(), log_keys).unwrap();
+        let governance = ActiveGovernance::from(&drafted.governance);
+        assert_eq!(lint(&governance.policy, &governance.groups()), []);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, role_of};
 use strongroom_cli::{CliArguments, CliOutput};
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
-    AccountId, Address, KeyId, Network, PersonId, WalletId, charter::CharterText,
+    AccountId, Address, KeyId, Network, PersonId, WalletId, governance::GovernanceConfig,
 };
 use strongroom_domain_testkit::{genesis, names};
 use strongroom_secrets::{Sealer, read_secret};
@@ -42,7 +42,7 @@ pub(crate) struct Template {
     pub(crate) folder: TempDir,
     /// Decrypts the data directory and its copies, so that no server has to derive the key again.
     pub(crate) sealer: Arc<Sealer>,
-    /// What `charter found` printed.
+    /// What `genesis found` printed.
     pub(crate) genesis: String,
     /// A FROST key with the Litecoin wallet `wallet`.
     pub(crate) wallet: WalletId,
@@ -121,19 +121,19 @@ impl Template {
         for number in 0..2 {
             fs::write(path(&format!("signer-{number}.json")), enrolment(number)).unwrap();
         }
-        fs::write(path("charter.toml"), specification(&allowed)).unwrap();
+        fs::write(path("governance.toml"), specification(&allowed)).unwrap();
         let config = path("founding.toml");
         fs::write(&config, "data = \"data\"\npassphrase_file = \"passphrase\"\n").unwrap();
         let data = path("data");
         let draft = path("draft.json");
-        admin(&["charter", "draft", "--config", &config, "--out", &draft]).unwrap();
+        admin(&["genesis", "draft", "--config", &config, "--out", &draft]).unwrap();
         let out = path("ada.signature");
         let ada_config = key_config(folder.path(), "ada");
-        cli(&["charter", "sign", &draft, "--yes", "--config", &ada_config, "--out", &out]).unwrap();
+        cli(&["genesis", "sign", &draft, "--yes", "--config", &ada_config, "--out", &out]).unwrap();
         let signatures = ["bob", "cyd"].map(|name| sign(Path::new(&draft), name));
         let [bob, cyd] = signatures.map(|path| path.to_str().unwrap().to_owned());
         let command =
-            ["charter", "found", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
+            ["genesis", "found", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
         let founded = admin(&command).unwrap();
         let stock = ledger::with_bus(Path::new(&data), ledger::stock);
         let sealer = Arc::new(Sealer::open(Path::new(&data), &passphrase).unwrap());
@@ -226,11 +226,11 @@ fn specification(allowed: &Address) -> String {
     text
 }
 
-/// Signs the draft as another approver, as their own `charter sign` would.
+/// Signs the draft as another approver, as their own `genesis sign` would.
 fn sign(draft: &Path, name: &str) -> PathBuf {
     let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
-    let charter: CharterText = serde_json::from_value(file["charter"].take()).unwrap();
-    let signed = genesis::founded(charter, &[person(name)]).signatures.remove(0);
+    let governance: GovernanceConfig = serde_json::from_value(file["governance"].take()).unwrap();
+    let signed = genesis::founded(governance, &[person(name)]).signatures.remove(0);
     let path = draft.with_file_name(format!("{name}.signature"));
     fs::write(&path, json!({ "founding": signed }).to_string()).unwrap();
     path

@@ -16,7 +16,7 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_credentials::{Invitation, ServiceKind};
 use strongroom_domain::{
     Timestamp,
-    charter::{PeopleChange, Role},
+    governance::{PeopleChange, Role},
     proposal::Subject,
 };
 

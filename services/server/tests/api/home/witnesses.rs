@@ -1,4 +1,4 @@
-//! Outside witnesses with real keys behind a small HTTP server in the test's process. The charter
+//! Outside witnesses with real keys behind a small HTTP server in the test's process. The governance configuration
 //! names three of them, and two signers that never run. Every checkpoint needs a signer's cosignature, so a fourth
 //! witness here has the first signer's name and key.
 
@@ -33,7 +33,7 @@ fn signer_key(log: &LogVerifier) -> WitnessKey {
     WitnessKey::ed25519(name, &witness_key_of(1).to_bytes()).unwrap()
 }
 
-/// Their part of the charter's specification.
+/// Their part of governance.toml.
 pub(super) fn specification() -> String {
     let mut text = String::new();
     for (number, name) in NAMES.iter().enumerate() {

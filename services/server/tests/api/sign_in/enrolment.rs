@@ -192,10 +192,10 @@ async fn a_new_invitation_replaces_the_account_of_its_person() {
 #[test]
 fn an_invitation_works_at_one_program_only() {
     let [custody, compliance] = Invitation::pair();
-    let charter = custody.hash(ServiceKind::Custody);
-    assert_eq!(compliance.hash(ServiceKind::Compliance), charter);
-    assert_ne!(custody.hash(ServiceKind::Compliance), charter);
-    assert_ne!(compliance.hash(ServiceKind::Custody), charter);
+    let governance = custody.hash(ServiceKind::Custody);
+    assert_eq!(compliance.hash(ServiceKind::Compliance), governance);
+    assert_ne!(custody.hash(ServiceKind::Compliance), governance);
+    assert_ne!(compliance.hash(ServiceKind::Custody), governance);
 }
 
 #[test]

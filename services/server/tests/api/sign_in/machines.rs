@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes, PersonId,
-    charter::{PeopleChange, Role, ServiceAccount},
+    governance::{PeopleChange, Role, ServiceAccount},
 };
 use strongroom_follower::AskError;
 

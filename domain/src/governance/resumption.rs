@@ -3,7 +3,7 @@
 //! a certificate. The log gets a new name, so that checkpoints of its two histories can't be
 //! confused.
 
-use super::{CharterInForce, LogResumed, Role};
+use super::{ActiveGovernance, LogResumed, Role};
 use crate::{
     Bytes, ErrorCode, Head, LogId, PersonId, Refusal, approval_key::VoteEvidence, statement,
 };
@@ -35,16 +35,16 @@ pub struct ResumptionSignature {
 }
 
 impl LogResumed {
-    /// Checks that the charter lets the log continue from `head`.
-    pub fn check(&self, charter: &CharterInForce, head: Head) -> Result<(), Refusal> {
+    /// Checks that the governance configuration lets the log continue from `head`.
+    pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
         let Resumption { log, number, abandoned, from } = &self.resumption;
         let refuse = |reason: String| ErrorCode::LogResumption.refuse(reason);
-        if *log != charter.log {
-            return refuse(format!("the certificate is for log {log}, this is {}", charter.log));
+        if *log != governance.log {
+            return refuse(format!("the certificate is for log {log}, this is {}", governance.log));
         }
         // The number can skip some, because entries that are given up can contain resumptions.
-        if *number <= charter.resumptions {
-            let last = charter.resumptions;
+        if *number <= governance.resumptions {
+            let last = governance.resumptions;
             return refuse(format!(
                 "resumption {number} can't follow resumption {last}: use a higher number"
             ));
@@ -59,15 +59,15 @@ impl LogResumed {
         if abandoned.position <= from.position {
             return refuse("no entry is given up, so the log needs no certificate".to_owned());
         }
-        self.check_signatures(charter)
+        self.check_signatures(governance)
     }
 
-    fn check_signatures(&self, charter: &CharterInForce) -> Result<(), Refusal> {
+    fn check_signatures(&self, governance: &ActiveGovernance) -> Result<(), Refusal> {
         // No quorum is stricter than the one for policies.
-        let quorums = charter.quorums(&charter.quorums.policy);
+        let quorums = governance.quorums(&governance.quorums.policy);
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
-            let person = charter.require_role(signature.person, Role::Approver)?;
+            let person = governance.require_role(signature.person, Role::Approver)?;
             if !quorums.people().contains(&signature.person) || !agreed.insert(signature.person) {
                 let reason =
                     format!("{} signed twice, or is not in the quorum's group", signature.person);

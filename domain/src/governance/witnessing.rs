@@ -1,9 +1,9 @@
 //! Witnesses keep the server from showing two histories of the log, or from hiding its newest
 //! entries. Each cosigns only checkpoints that continue what it saw before, and signers use a key
-//! only if enough witnesses have cosigned recently. The charter names them. How many are enough
+//! only if enough witnesses have cosigned recently. The governance configuration names them. How many are enough
 //! depends on the key.
 
-use super::{CharterInForce, Enrolment, invalid, origin};
+use super::{ActiveGovernance, Enrolment, invalid, origin};
 use crate::{Bytes, Refusal, statement, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -112,7 +112,7 @@ impl Witnessing {
     }
 }
 
-impl CharterInForce {
+impl ActiveGovernance {
     fn connected(&self) -> impl Iterator<Item = &Enrolment> {
         self.signers.values().filter(|signer| !signer.is_offline())
     }

@@ -1,4 +1,4 @@
-//! `strongroom-server charter`: turns a specification into the first entry of a log.
+//! `strongroom-server genesis`: turns a specification into the first entry of a log.
 
 use std::{
     path::{Path, PathBuf},
@@ -16,13 +16,13 @@ use strongroom_api::{
 use strongroom_cli::{
     CliOutput,
     card::write_public,
-    charter::{DraftFile, SignatureFile},
+    genesis::{DraftFile, SignatureFile},
     read_json, read_text, wait_for,
 };
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     Actor, Command, Digest,
-    charter::{CharterInForce, Founded, LogPin},
+    governance::{ActiveGovernance, Founded, LogPin},
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
@@ -31,7 +31,7 @@ use strongroom_store::{Position, Record};
 use crate::{
     admin::{
         ServerConfigFile,
-        charter_spec::{CharterSpec, LogKeys},
+        governance_spec::{GovernanceSpec, LogKeys},
         log,
         token::{DEFAULT_LIFETIME_DAYS, days_from_now},
     },
@@ -39,15 +39,15 @@ use crate::{
 };
 
 #[derive(Subcommand)]
-pub(crate) enum CharterCommand {
-    /// Check charter.toml and its policy, and write the draft that approvers sign. Prints the ids of people and signers.
+pub(crate) enum GenesisCommand {
+    /// Check governance.toml and its policy, and write the draft that approvers sign. Prints the ids of people and signers.
     Draft(Draft),
     /// Print the text that each approver signs, and the digits of all cards.
     Show {
         /// The draft.
         draft: PathBuf,
     },
-    /// Create the log, with the charter as its first entry. Prints the pin for the signers.
+    /// Create the log, with the governance configuration as its first entry. Prints the pin for the signers.
     Found(FoundInstitution),
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Draft {
     /// Where to write the draft.
     #[arg(long, default_value = "draft.json")]
     out: PathBuf,
-    // `charter.toml` is beside it.
+    // `governance.toml` is beside it.
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -73,7 +73,7 @@ pub(crate) struct FoundInstitution {
     config: ServerConfigFile,
 }
 
-impl CharterCommand {
+impl GenesisCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(say),
@@ -89,15 +89,15 @@ impl Draft {
         let config = Config::read(&self.config.config)?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         let log_keys = LogKeys { ed25519: identity.log_key, ml_dsa_44: identity.log_key_ml_dsa_44 };
-        let path = self.config.config.with_file_name("charter.toml");
+        let path = self.config.config.with_file_name("governance.toml");
         let specification = read_text(&path)?;
         let folder = path.parent().unwrap_or(Path::new("."));
-        let drafted = CharterSpec::parse(&specification)?.draft(folder, log_keys)?;
-        let file = DraftFile { charter: drafted.charter, names: drafted.card_names };
+        let drafted = GovernanceSpec::parse(&specification)?.draft(folder, log_keys)?;
+        let file = DraftFile { governance: drafted.governance, names: drafted.card_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.json(&json!({
             "draft": self.out,
-            "log": file.charter.log,
+            "log": file.governance.log,
             "people": drafted.people,
             "signers": drafted.signers,
         }))
@@ -112,9 +112,9 @@ impl FoundInstitution {
         let config = self.config.read()?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         // A log can't be founded twice, and this server couldn't sign its checkpoints.
-        if draft.charter.log_key != identity.log_key {
+        if draft.governance.log_key != identity.log_key {
             bail!(
-                "the draft has another server's keys: run `strongroom-server charter draft` here"
+                "the draft has another server's keys: run `strongroom-server genesis draft` here"
             );
         }
         let genesis = wait_for(create_log(&config, &draft, &signatures))?;
@@ -131,25 +131,29 @@ async fn create_log(
     draft: &DraftFile,
     signatures: &[SignatureFile],
 ) -> Result<Digest> {
-    let charter = &draft.charter;
-    let tokens = signatures.iter().filter_map(|file| file.checked_token(charter).transpose());
+    let governance = &draft.governance;
+    let tokens = signatures.iter().filter_map(|file| file.checked_token(governance).transpose());
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
     // A wrong passphrase must be found before the log is founded.
     let needs_state = !tokens.is_empty() || !draft.names.is_empty();
     let log = log::open_configured(config).await?;
     let state = if needs_state { Some(log::server_state(config).await?) } else { None };
     let bus = Bus::open(Arc::clone(&log), clock::now).await?;
-    // After a crash below, the log has only this charter, and the same command does the rest.
+    // After a crash below, the log has only this governance configuration, and the same command does the rest.
     let is_founded = log.head().position == Position::FIRST
         && bus.read(|state| {
-            state.charter.in_force().is_ok_and(|first| *first == CharterInForce::from(charter))
+            state
+                .governance
+                .in_force()
+                .is_ok_and(|first| *first == ActiveGovernance::from(governance))
         });
     if !is_founded {
         let signatures = signatures.iter().map(|file| file.founding.clone()).collect();
-        let command = Command::Found(Founded { charter: Box::new(charter.clone()), signatures });
+        let command =
+            Command::Found(Founded { governance: Box::new(governance.clone()), signatures });
         bus.execute(Request::new(command, Actor::Founders)).await?;
     }
-    // Only now, because the keys that signed the tokens count only if this charter is the log's.
+    // Only now, because the keys that signed the tokens count only if this governance configuration is the log's.
     if let Some(state) = state {
         names::replace(&state, &draft.names).await?;
         for (token, approver) in tokens {
@@ -160,5 +164,8 @@ async fn create_log(
         }
     }
     let records = log.read_from(Position::FIRST, 1).await?;
-    records.first().map(Record::leaf).context("the log is empty, although the charter was recorded")
+    records
+        .first()
+        .map(Record::leaf)
+        .context("the log is empty, although the genesis entry was recorded")
 }

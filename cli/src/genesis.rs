@@ -1,4 +1,4 @@
-//! `strongroom charter`: an approver reviews and signs the draft of a log's first entry. `strongroom-server charter`
+//! `strongroom genesis`: an approver reviews and signs the draft of a log's first entry. `strongroom-server genesis`
 //! writes the draft, and collects the signatures.
 
 use std::{
@@ -14,7 +14,7 @@ use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, LogId, PersonId, Refusal,
     approval_key::VoteEvidence,
-    charter::{CharterText, FoundingSignature, Person},
+    governance::{FoundingSignature, GovernanceConfig, Person},
     policy::Label,
     statement,
 };
@@ -27,7 +27,7 @@ use crate::{
 };
 
 #[derive(Subcommand)]
-pub(crate) enum CharterCommand {
+pub(crate) enum GenesisCommand {
     /// Print the text that each approver signs, and the digits of all cards.
     Show {
         /// The draft.
@@ -44,7 +44,7 @@ pub(crate) struct Sign {
     /// Where to write the signature. Default: NAME.signature.
     #[arg(long)]
     out: Option<PathBuf>,
-    /// Don't ask for confirmation. Only for scripts: read the charter before you sign.
+    /// Don't ask for confirmation. Only for scripts: read the governance configuration before you sign.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(crate) struct Sign {
 #[serde(deny_unknown_fields)]
 pub struct DraftFile {
     /// What approvers sign.
-    pub charter: CharterText,
+    pub governance: GovernanceConfig,
     /// The names of people with a card. Nobody signs them, and the log doesn't get them.
     pub names: BTreeMap<PersonId, Label>,
 }
@@ -80,7 +80,7 @@ struct SignedTokenHash {
     signature: Bytes,
 }
 
-impl CharterCommand {
+impl GenesisCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
@@ -92,13 +92,15 @@ impl CharterCommand {
 impl DraftFile {
     /// The founding statement, and the digits of everybody who has keys in it.
     pub fn text(&self) -> String {
-        let mut text = statement::founding(&self.charter);
+        let mut text = statement::founding(&self.governance);
         text.push_str("\nCompare these digits with the owner of each card, by telephone:\n");
-        for signer in &self.charter.signers {
+        for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
             let _ = writeln!(text, "  {}  signer {} {name}", signer.card_digits(), signer.id);
         }
-        for person in self.charter.people.iter().filter(|person| !person.approval_keys.is_empty()) {
+        for person in
+            self.governance.people.iter().filter(|person| !person.approval_keys.is_empty())
+        {
             let keys: Vec<_> =
                 person.approval_keys.iter().map(|key| key.public().as_slice()).collect();
             let digits = approver_digits(person.id, &keys, person.invitation);
@@ -116,7 +118,7 @@ impl Sign {
         let person = config.person_id()?;
         let approval_key = config.approval_key()?;
         let key = approval_key.public().public().clone();
-        let entry = draft.charter.people.iter().find(|entry| entry.id == person);
+        let entry = draft.governance.people.iter().find(|entry| entry.id == person);
         if entry.and_then(|entry| entry.approval_key(&key)).is_none() {
             let reason = format!("the draft doesn't contain this key for {person}");
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
@@ -126,11 +128,11 @@ impl Sign {
         } else {
             say.confirm(&draft.text(), "sign")?;
         }
-        let signature = approval_key.sign(&statement::founding(&draft.charter))?;
+        let signature = approval_key.sign(&statement::founding(&draft.governance))?;
         // An approver without a card has no token yet, and gets one from `strongroom-server token issue`.
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
-            token_file.map(|path| SignedTokenHash::new(&path, draft.charter.log, &approval_key));
+            token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
         let founding = FoundingSignature { person, key, signature };
         let file = SignatureFile { founding, token: token.transpose()? };
         // Somebody else wrote the name, so it must not be a path.
@@ -161,22 +163,22 @@ impl SignedTokenHash {
 }
 
 impl SignatureFile {
-    /// Returns the approver's token, if they have one, and their entry in the charter.
-    /// Fails unless a key that the charter has for them signed it.
+    /// Returns the approver's token, if they have one, and their entry in the governance configuration.
+    /// Fails unless a key that the governance configuration has for them signed it.
     pub fn checked_token<'a>(
         &self,
-        charter: &'a CharterText,
+        governance: &'a GovernanceConfig,
     ) -> Result<Option<(TokenParts, &'a Person)>> {
         let Some(token) = &self.token else { return Ok(None) };
         let person = self.founding.person;
-        let text = token_statement(charter.log, &token.id, token.sha256);
+        let text = token_statement(governance.log, &token.id, token.sha256);
         let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
-        let entry = charter.people.iter().find(|entry| entry.id == person).filter(|entry| {
+        let entry = governance.people.iter().find(|entry| entry.id == person).filter(|entry| {
             entry.approval_key(&self.founding.key).is_some_and(|key| key.verify(&text, &evidence))
         });
         let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
             let reason = format!("{person} has not signed this API token for this draft");
-            return Err(Refusal::new(ErrorCode::CharterSignature, reason).into());
+            return Err(Refusal::new(ErrorCode::GovernanceSignature, reason).into());
         };
         Ok(Some((TokenParts::new(id, token.sha256), entry)))
     }

@@ -4,7 +4,7 @@
 //! new rules therefore uses them only after a quorum has approved the next edition. Edition 1 may still change in
 //! place until release 1.0; after that, release N.0 introduces edition N. See `docs/develop/editions.md`.
 
-use super::{CharterEvent, CharterInForce, PeopleChange};
+use super::{ActiveGovernance, GovernanceEvent, PeopleChange};
 use crate::{ErrorCode, Event, Refusal, Stream};
 
 /// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
@@ -33,9 +33,9 @@ pub(crate) fn check_edition_is_known(events: &[(Stream, Event)]) -> Result<(), U
 }
 
 fn edition_begun_by(event: &Event) -> Option<u32> {
-    if let Event::Charter(CharterEvent::Founded(founded)) = event {
-        Some(founded.charter.edition)
-    } else if let Event::Charter(CharterEvent::PeopleChanged(changed)) = event
+    if let Event::Governance(GovernanceEvent::Founded(founded)) = event {
+        Some(founded.governance.edition)
+    } else if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = event
         && let PeopleChange::ChangeEdition { edition } = changed.change
     {
         Some(edition)
@@ -44,7 +44,7 @@ fn edition_begun_by(event: &Event) -> Option<u32> {
     }
 }
 
-impl CharterInForce {
+impl ActiveGovernance {
     /// Editions only go up, so that nobody can bring back a rule that had a fault.
     pub(super) fn change_edition(&mut self, edition: u32) -> Result<(), Refusal> {
         if edition <= self.edition {

@@ -1,4 +1,4 @@
-//! Tests of a founded charter. `tests/ledger` tests the founding, with signatures.
+//! Tests of a founded governance configuration. `tests/ledger` tests the founding, with signatures.
 
 use super::*;
 use crate::{
@@ -52,7 +52,7 @@ fn founded() -> Founded {
     };
     let two = || vec![Requirement { approvals: 2, group: label("board") }];
     Founded {
-        charter: Box::new(CharterText {
+        governance: Box::new(GovernanceConfig {
             edition: 1,
             log: LogId(Uuid::from_u128(3)),
             name: label("house"),
@@ -85,14 +85,16 @@ fn change(policy: Policy) -> Command {
 
 #[test]
 fn a_new_policy_has_the_next_version() {
-    let charter = || given::<Charter>([founded().into()]);
-    let after = charter().when(change(policy(2))).then([changed(policy(2)).into()]);
+    let governance = || given::<Governance>([founded().into()]);
+    let after = governance().when(change(policy(2))).then([changed(policy(2)).into()]);
     assert_eq!(after.in_force().map(|standing| standing.policy.version), Ok(2));
     for version in [0, 1, 3] {
-        charter().when(change(policy(version))).then_refused(ErrorCode::PolicyInvalid);
+        governance().when(change(policy(version))).then_refused(ErrorCode::PolicyInvalid);
     }
     let last = founded_with(policy(u32::MAX));
-    given::<Charter>([last.into()]).when(change(policy(0))).then_refused(ErrorCode::PolicyInvalid);
+    given::<Governance>([last.into()])
+        .when(change(policy(0)))
+        .then_refused(ErrorCode::PolicyInvalid);
 }
 
 /// This build knows only one edition, so `scripts/rehearse` tests the whole upgrade against a patched build.
@@ -101,8 +103,9 @@ fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
     let to_edition = |edition| PeopleChange::ChangeEdition { edition };
     let proposal = ProposalId(Uuid::from_u128(4));
     let upgraded = PeopleChanged { proposal, change: to_edition(2) };
-    let charter = given::<Charter>([founded().into(), upgraded.into()]);
-    let mut in_force = charter.is().in_force().expect("a founded charter").clone();
+    let governance = given::<Governance>([founded().into(), upgraded.into()]);
+    let mut in_force =
+        governance.is().in_force().expect("a founded governance configuration").clone();
     assert_eq!(in_force.edition, 2);
     for edition in [1, 2] {
         assert_eq!(
@@ -114,7 +117,7 @@ fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
 
 fn founded_with(policy: Policy) -> Founded {
     let mut founded = founded();
-    founded.charter.policy = policy;
+    founded.governance.policy = policy;
     founded
 }
 
@@ -124,24 +127,26 @@ fn a_policy_names_only_groups_that_exist() {
     let demand = RuleEffect::Approvals(Approvals { require });
     let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
     let next = Policy { rules: vec![rule], ..policy(2) };
-    given::<Charter>([founded().into()])
+    given::<Governance>([founded().into()])
         .when(change(next))
         .then_refused(ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
-fn a_log_begins_with_its_only_charter() {
+fn a_log_begins_with_its_only_governance_config() {
     let found_log = || Command::Found(founded());
-    given::<Charter>([founded().into()]).when(found_log()).then_refused(ErrorCode::CharterState);
-    given::<Charter>([]).when(change(policy(2))).then_refused(ErrorCode::CharterState);
-    given::<Charter>([]).cannot_be_followed_by(changed(policy(2)));
-    given::<Charter>([founded().into()]).cannot_be_followed_by(founded());
+    given::<Governance>([founded().into()])
+        .when(found_log())
+        .then_refused(ErrorCode::GovernanceState);
+    given::<Governance>([]).when(change(policy(2))).then_refused(ErrorCode::GovernanceState);
+    given::<Governance>([]).cannot_be_followed_by(changed(policy(2)));
+    given::<Governance>([founded().into()]).cannot_be_followed_by(founded());
 }
 
 #[test]
 fn a_person_has_only_their_own_roles() {
-    let charter = given::<Charter>([founded().into()]);
-    let standing = charter.is().in_force().expect("a founded charter");
+    let governance = given::<Governance>([founded().into()]);
+    let standing = governance.is().in_force().expect("a founded governance configuration");
     assert!(standing.require_role(ANN, Role::Approver).is_ok());
     for (person, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
         let refusal = standing.require_role(person, role).expect_err("no such role");
@@ -163,14 +168,14 @@ fn certificate(number: u32, head: Head) -> LogResumed {
 #[test]
 fn a_resumption_gives_the_log_another_origin() {
     let head = head(7);
-    let charter = given::<Charter>([founded().into(), certificate(1, head).into()]);
-    let standing = charter.is().in_force().expect("a founded charter");
+    let governance = given::<Governance>([founded().into(), certificate(1, head).into()]);
+    let standing = governance.is().in_force().expect("a founded governance configuration");
     let log = standing.log;
     assert_eq!(standing.origin(), format!("strongroom/{log}/1"));
     let signer = SignerId(Uuid::from_u128(9));
     assert_eq!(standing.witness_name(signer), format!("strongroom/{log}/signer/{signer}"));
-    let charter = given::<Charter>([founded().into()]);
-    let standing = charter.is().in_force().expect("a founded charter");
+    let governance = given::<Governance>([founded().into()]);
+    let standing = governance.is().in_force().expect("a founded governance configuration");
     assert_eq!(standing.origin(), format!("strongroom/{log}"));
 }
 
@@ -179,7 +184,7 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let head = head(7);
     let resume = |certificate, head| Command::Resume { certificate, head };
     let refused = |certificate, head| {
-        given::<Charter>([founded().into()])
+        given::<Governance>([founded().into()])
             .when(resume(certificate, head))
             .then_refused(ErrorCode::LogResumption);
     };
@@ -191,7 +196,7 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let mut pointless = certificate(1, head);
     pointless.resumption.abandoned = head;
     refused(pointless, head);
-    given::<Charter>([])
+    given::<Governance>([])
         .when(resume(certificate(1, head), head))
-        .then_refused(ErrorCode::CharterState);
+        .then_refused(ErrorCode::GovernanceState);
 }

@@ -1,42 +1,43 @@
-//! The events of the charter. Each names the proposal or the people that allowed it.
+//! The events of the governance configuration. Each names the proposal or the people that allowed it.
 
 use super::{
-    CharterText, FoundingSignature, PeopleChange, Resumption, ResumptionSignature, SignerChange,
+    FoundingSignature, GovernanceConfig, PeopleChange, Resumption, ResumptionSignature,
+    SignerChange,
 };
 use crate::{PersonId, ProposalId, event::events, policy::Policy};
 
 events! {
-    CharterEvent:
+    GovernanceEvent:
 
     /// Entry 1 of the log.
-    pub struct Founded = "charter.founded" {
-        pub charter: Box<CharterText>,
+    pub struct Founded = "governance.founded" {
+        pub governance: Box<GovernanceConfig>,
         /// Every approver except programs signs the founding statement, with an Ed25519 or P-256 key. No
         /// page exists yet that could ask for a passkey.
         pub signatures: Vec<FoundingSignature>,
     }
 
     /// A quorum approved another policy, and no officer vetoed it.
-    pub struct PolicyChanged = "charter.policy-changed" {
+    pub struct PolicyChanged = "governance.policy-changed" {
         pub proposal: ProposalId,
         /// The cooling-off of destinations that this policy adds begins with this entry.
         pub policy: Policy,
     }
 
     /// An officer put a stricter policy in force.
-    pub struct PolicyTightened = "charter.policy-tightened" {
+    pub struct PolicyTightened = "governance.policy-tightened" {
         pub person: PersonId,
         pub policy: Policy,
     }
 
     /// A quorum changed people, machines, quorums or witnesses.
-    pub struct PeopleChanged = "charter.people-changed" {
+    pub struct PeopleChanged = "governance.people-changed" {
         pub proposal: ProposalId,
         pub change: PeopleChange,
     }
 
     /// A quorum enrolled or retired a signer.
-    pub struct SignersChanged = "charter.signers-changed" {
+    pub struct SignersChanged = "governance.signers-changed" {
         pub proposal: ProposalId,
         pub change: SignerChange,
     }
@@ -45,7 +46,7 @@ events! {
     ///
     /// The resumption certificate. `strongroom-signer resume` reads it as JSON, and the log continues
     /// with an event that contains the same bytes.
-    pub struct LogResumed = "charter.log-resumed" {
+    pub struct LogResumed = "governance.log-resumed" {
         pub resumption: Resumption,
         /// From people who approve policies, as many as a policy needs.
         pub signatures: Vec<ResumptionSignature>,

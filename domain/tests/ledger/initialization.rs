@@ -1,11 +1,13 @@
-//! The founding of a log, and charters that are refused. The first entry has the charter, signed by
+//! The founding of a log, and governance configurations that are refused. The first entry has the governance configuration, signed by
 //! every approver in it. All later rights follow from it, so it must be consistent from the start.
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, PersonId,
     approval_key::ApprovalKey,
-    charter::{CharterInForce, CharterText, Founded, OutsideWitness, Role, SignerConnectivity},
+    governance::{
+        ActiveGovernance, Founded, GovernanceConfig, OutsideWitness, Role, SignerConnectivity,
+    },
     statement,
 };
 
@@ -15,9 +17,9 @@ fn refused(founded: Founded, rule: ErrorCode) {
     TestLedger::empty().refused(Command::Found(founded), rule);
 }
 
-/// A charter with one change, signed by everybody, so that only the change is wrong.
-fn changed(change: impl FnOnce(&mut CharterText)) -> Founded {
-    let mut text = charter();
+/// A governance configuration with one change, signed by everybody, so that only the change is wrong.
+fn changed(change: impl FnOnce(&mut GovernanceConfig)) -> Founded {
+    let mut text = governance();
     change(&mut text);
     founded(text, &FOUNDERS)
 }
@@ -31,39 +33,39 @@ fn the_founding_enrols_every_signer() {
 
 #[test]
 fn every_founding_approver_signs() {
-    refused(founded(charter(), &[ANN, BEN, CAT]), ErrorCode::CharterSignature);
+    refused(founded(governance(), &[ANN, BEN, CAT]), ErrorCode::GovernanceSignature);
 }
 
 #[test]
-fn a_founding_signature_is_over_the_whole_charter() {
-    let mut founded = founded(charter(), &FOUNDERS);
-    founded.charter.quorums.policy_delay_s = 1;
-    refused(founded, ErrorCode::CharterSignature);
+fn a_founding_signature_is_over_the_whole_governance_config() {
+    let mut founded = founded(governance(), &FOUNDERS);
+    founded.governance.quorums.policy_delay_s = 1;
+    refused(founded, ErrorCode::GovernanceSignature);
 }
 
 #[test]
 fn a_founding_signature_is_made_with_an_enrolled_key() {
-    let mut founded = founded(charter(), &FOUNDERS);
+    let mut founded = founded(governance(), &FOUNDERS);
     let stranger = key_of(MAKER.0);
-    let text = statement::founding(&founded.charter);
+    let text = statement::founding(&founded.governance);
     founded.signatures[0].key = public(&stranger);
     founded.signatures[0].signature = sign(&stranger, &text);
-    refused(founded, ErrorCode::CharterSignature);
+    refused(founded, ErrorCode::GovernanceSignature);
 }
 
 #[test]
 fn a_log_is_founded_once_and_first() {
     let mut ledger = TestLedger::founded();
-    ledger.refused(Command::Found(founded(charter(), &FOUNDERS)), ErrorCode::CharterState);
+    ledger.refused(Command::Found(founded(governance(), &FOUNDERS)), ErrorCode::GovernanceState);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let open = Command::OpenAccount { account, client, asset: LTC, person: MAKER };
-    TestLedger::empty().refused(open, ErrorCode::CharterState);
+    TestLedger::empty().refused(open, ErrorCode::GovernanceState);
 }
 
 #[test]
-fn an_inconsistent_charter_is_refused() {
-    let invalid = ErrorCode::CharterInvalid;
+fn an_inconsistent_governance_config_is_refused() {
+    let invalid = ErrorCode::GovernanceInvalid;
     refused(changed(|c| c.people.push(c.people[0].clone())), invalid);
     refused(changed(|c| c.signers.push(c.signers[0].clone())), invalid);
     refused(changed(|c| c.policy.version = 2), invalid);
@@ -74,7 +76,7 @@ fn an_inconsistent_charter_is_refused() {
     let cosigns_with = |witness_key| SignerConnectivity::Connected { witness_key };
     refused(changed(|c| c.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
     refused(changed(|c| c.signers[1].link = c.signers[0].link.clone()), invalid);
-    let own = |c: &mut CharterText| {
+    let own = |c: &mut GovernanceConfig| {
         c.signers[1].link = cosigns_with(c.signers[1].identity_key.clone());
     };
     refused(changed(own), invalid);
@@ -92,7 +94,7 @@ fn a_key_of_small_order_is_refused() {
     // The neutral element (RFC 8032 §5.1): a signature under it fits any text.
     let mut neutral = vec![0; 32];
     neutral[0] = 1;
-    refused(changed(|c| c.log_key = Bytes(neutral)), ErrorCode::CharterInvalid);
+    refused(changed(|c| c.log_key = Bytes(neutral)), ErrorCode::GovernanceInvalid);
 }
 
 #[test]
@@ -109,29 +111,29 @@ fn people_need_a_role_for_everything_they_do() {
             Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, person };
         ledger.refused(open, ErrorCode::RoleMissing);
     }
-    let charter = ledger.state.charter.in_force().unwrap();
-    assert!(charter.require_role(ANN, Role::Initiator).is_ok());
-    assert_eq!(charter.people[&BEN].approval_keys.len(), 1);
-    assert_eq!(charter.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
+    let governance = ledger.state.governance.in_force().unwrap();
+    assert!(governance.require_role(ANN, Role::Initiator).is_ok());
+    assert_eq!(governance.people[&BEN].approval_keys.len(), 1);
+    assert_eq!(governance.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
 }
 
 /// A signer that cosigns two histories could use its share in both. So two histories may only both
 /// count if as many signers are malicious as it takes to sign.
 #[test]
 fn two_histories_count_only_if_enough_signers_are_malicious() {
-    let charter_with = |signers: usize, outside: usize| {
-        let mut charter = charter();
-        charter.signers.truncate(signers);
-        charter.witnessing.outside.truncate(outside);
-        CharterInForce::from(&charter)
+    let governance_with = |signers: usize, outside: usize| {
+        let mut governance = governance();
+        governance.signers.truncate(signers);
+        governance.witnessing.outside.truncate(outside);
+        ActiveGovernance::from(&governance)
     };
     for signers in 1..=4_u16 {
         for outside in 0..=2_u16 {
-            let charter = charter_with(signers.into(), outside.into());
+            let governance = governance_with(signers.into(), outside.into());
             let witnesses = usize::from(signers + outside);
-            assert_eq!(charter.witnesses(), witnesses);
+            assert_eq!(governance.witnesses(), witnesses);
             for threshold in 1..=signers {
-                let needed = charter.cosignatures(threshold);
+                let needed = governance.cosignatures(threshold);
                 let both = 2 * needed - witnesses;
                 let threshold = usize::from(threshold);
                 assert!(needed <= witnesses && both >= threshold);
@@ -140,8 +142,8 @@ fn two_histories_count_only_if_enough_signers_are_malicious() {
         }
     }
     // All three signers of a 2-of-3 key that has no other witnesses; one of four can be lost.
-    assert_eq!(charter_with(3, 0).cosignatures(2), 3);
-    assert_eq!(charter_with(3, 1).cosignatures(2), 3);
+    assert_eq!(governance_with(3, 0).cosignatures(2), 3);
+    assert_eq!(governance_with(3, 1).cosignatures(2), 3);
 }
 
 /// Outside witnesses check no rules, so their cosignatures alone don't show that an entry is valid.
@@ -149,10 +151,10 @@ fn two_histories_count_only_if_enough_signers_are_malicious() {
 fn outside_witnesses_alone_cannot_back_a_receipt() {
     // Connected signers, outside witnesses, and the cosignatures that a receipt needs.
     for (signers, outside, needed) in [(1, 2, 3), (2, 2, 3), (3, 0, 2), (4, 2, 4)] {
-        let mut charter = charter();
-        charter.signers.truncate(signers);
-        charter.witnessing.outside.truncate(outside);
-        let policy = CharterInForce::from(&charter).witness_policy().unwrap().to_string();
+        let mut governance = governance();
+        governance.signers.truncate(signers);
+        governance.witnessing.outside.truncate(outside);
+        let policy = ActiveGovernance::from(&governance).witness_policy().unwrap().to_string();
         assert!(policy.contains(&format!("group witnesses {needed} ")), "{signers} + {outside}");
     }
 }
@@ -162,26 +164,26 @@ fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
     let crowd = changed(|c| {
         let outside = |n: u8| OutsideWitness {
             name: format!("w{n}"),
-            algorithm: strongroom_domain::charter::WitnessAlgorithm::Ed25519,
+            algorithm: strongroom_domain::governance::WitnessAlgorithm::Ed25519,
             key: public(&witness_key_of(n)),
         };
         // With the 4 signers, these 59 are one more than the 62 that fit. Seeds from 10 on give keys that nobody has.
         c.witnessing.outside = (10..69).map(outside).collect();
     });
-    refused(crowd, ErrorCode::CharterInvalid);
+    refused(crowd, ErrorCode::GovernanceInvalid);
     // Without witnesses every checkpoint would count.
     let nobody = changed(|c| {
         c.signers.clear();
         c.witnessing.outside.clear();
     });
-    refused(nobody, ErrorCode::CharterInvalid);
+    refused(nobody, ErrorCode::GovernanceInvalid);
 }
 
 #[test]
 fn cosignatures_count_for_one_to_sixty_minutes() {
     let for_s = |seconds| changed(move |c| c.witnessing.max_age_s = seconds);
     for seconds in [0, 59, 3_601, u64::MAX] {
-        refused(for_s(seconds), ErrorCode::CharterInvalid);
+        refused(for_s(seconds), ErrorCode::GovernanceInvalid);
     }
     for seconds in [60, 3_600] {
         TestLedger::empty().execute(Command::Found(for_s(seconds))).unwrap();
@@ -191,7 +193,7 @@ fn cosignatures_count_for_one_to_sixty_minutes() {
 #[test]
 fn an_outside_witness_has_a_name_and_a_key_of_its_own() {
     let outside = |change: &dyn Fn(&mut Vec<OutsideWitness>)| {
-        refused(changed(|c| change(&mut c.witnessing.outside)), ErrorCode::CharterInvalid);
+        refused(changed(|c| change(&mut c.witnessing.outside)), ErrorCode::GovernanceInvalid);
     };
     for name in ["", "a b", "a+b", "a\nb", "a\u{a0}b", "a\u{7}b"] {
         outside(&|w| w[0].name = name.to_owned());

@@ -1,4 +1,4 @@
-//! Reads the charter that founders write (TOML), and turns it into the text that they sign. Names of
+//! Reads the governance configuration that founders write (TOML), and turns it into the text that they sign. Names of
 //! people stay in this file: the log contains only random ids.
 
 use std::{
@@ -18,18 +18,18 @@ use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
-    charter::{
-        CharterText, Enrolment, GovernanceQuorums, OutsideWitness, Person, Role,
+    governance::{
+        Enrolment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Person, Role,
         SignerConnectivity, Witnessing,
     },
     policy::Label,
     signer::SignerBuild,
 };
 
-/// `charter.toml`.
+/// `governance.toml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct CharterSpec {
+pub(crate) struct GovernanceSpec {
     name: Label,
     log: Option<LogId>,
     people: Vec<PersonSpec>,
@@ -167,8 +167,8 @@ pub(crate) struct LogKeys {
 }
 
 /// The text that founders sign, and the ids in it.
-pub(crate) struct CharterDraft {
-    pub(crate) charter: CharterText,
+pub(crate) struct GovernanceDraft {
+    pub(crate) governance: GovernanceConfig,
     /// Each person's id, by the name in the specification.
     pub(crate) people: BTreeMap<String, PersonId>,
     /// Each signer's id, by the name in its enrolment.
@@ -177,15 +177,14 @@ pub(crate) struct CharterDraft {
     pub(crate) card_names: Names,
 }
 
-impl CharterSpec {
+impl GovernanceSpec {
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        toml::from_str(text)
-            .map_err(|error| anyhow!("the charter's specification can't be read: {error}"))
+        toml::from_str(text).map_err(|error| anyhow!("governance.toml can't be read: {error}"))
     }
 
     /// Gives ids to people who have none, and reads all files that the specification names. Relative
     /// paths begin at `base`.
-    pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft> {
+    pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<GovernanceDraft> {
         let mut person_ids = BTreeMap::new();
         let mut people = Vec::new();
         let mut card_names = Names::new();
@@ -212,8 +211,8 @@ impl CharterSpec {
         let log = self.log.unwrap_or_else(|| LogId(uuid::Uuid::now_v7()));
         let WitnessingSpec { max_age_s, outside } = self.witnessing;
         let witnessing = Witnessing { max_age_s: max_age_s.unwrap_or(DEFAULT_MAX_AGE_S), outside };
-        let charter = CharterText {
-            edition: strongroom_domain::charter::NEWEST_EDITION,
+        let governance = GovernanceConfig {
+            edition: strongroom_domain::governance::NEWEST_EDITION,
             log,
             name: self.name,
             log_key: log_keys.ed25519,
@@ -224,8 +223,8 @@ impl CharterSpec {
             quorums: self.quorums,
             policy,
         };
-        charter.check()?;
-        Ok(CharterDraft { charter, people: person_ids, signers: signer_ids, card_names })
+        governance.check()?;
+        Ok(GovernanceDraft { governance, people: person_ids, signers: signer_ids, card_names })
     }
 }
 
@@ -252,7 +251,7 @@ mod tests {
     use std::path::Path;
 
     use ed25519_dalek::SigningKey;
-    use strongroom_domain::{ErrorCode, Refusal, charter::ML_DSA_44_KEY_BYTES};
+    use strongroom_domain::{ErrorCode, Refusal, governance::ML_DSA_44_KEY_BYTES};
 
     use super::*;
 
@@ -309,19 +308,19 @@ mod tests {
                      keys = [{ approvals = 2, group = \"treasury\" }]\n\
                      release = [{ approvals = 2, group = \"treasury\" }]\n";
 
-    fn draft(text: &str) -> Result<CharterDraft> {
-        CharterSpec::parse(text)?.draft(Path::new("/nowhere"), log_keys())
+    fn draft(text: &str) -> Result<GovernanceDraft> {
+        GovernanceSpec::parse(text)?.draft(Path::new("/nowhere"), log_keys())
     }
 
     #[test]
-    fn a_specification_becomes_a_charter() {
+    fn a_specification_becomes_a_governance_config() {
         let drafted = draft(&specification(QUORUMS)).unwrap();
-        let charter = &drafted.charter;
-        assert_eq!(charter.quorums.policy_delay_s, 3_600);
-        assert_eq!(charter.policy.rules.len(), 2);
-        assert_eq!((charter.witnessing.max_age_s, charter.witnessing.outside.len()), (60, 1));
+        let governance = &drafted.governance;
+        assert_eq!(governance.quorums.policy_delay_s, 3_600);
+        assert_eq!(governance.policy.rules.len(), 2);
+        assert_eq!((governance.witnessing.max_age_s, governance.witnessing.outside.len()), (60, 1));
         let approves_with = |name: &str, key: &str| {
-            let person = charter.people.iter().find(|person| person.id == drafted.people[name]);
+            let person = governance.people.iter().find(|person| person.id == drafted.people[name]);
             person.unwrap().approval_key(&key.parse().unwrap()).is_some()
         };
         assert!(approves_with("cyd", P256_KEY) && !approves_with("ada", P256_KEY));

@@ -2,7 +2,7 @@
 //! programs that do are enrolled as people. The compliance server is a machine too, and also signs
 //! what it writes to the log.
 
-use super::{CharterInForce, Role, invalid};
+use super::{ActiveGovernance, Role, invalid};
 use crate::{Bytes, ErrorCode, PersonId, Refusal, Timestamp, policy::Label, statement};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
@@ -36,7 +36,7 @@ pub struct ServiceAccountSignature {
     pub signature: Bytes,
 }
 
-impl CharterInForce {
+impl ActiveGovernance {
     /// A compliance server is a machine with the role compliance.
     pub(crate) fn compliance_server(&self, id: PersonId) -> Option<&ServiceAccount> {
         self.machines.get(&id).filter(|machine| machine.roles.contains(&Role::Compliance))

@@ -1,16 +1,16 @@
-//! The charter as it was founded, the present edition, and the programs that signers may run now.
+//! The governance configuration as it was founded, the present edition, and the programs that signers may run now.
 
 use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Event,
-    charter::{CharterEvent, PeopleChange},
+    governance::{GovernanceEvent, PeopleChange},
 };
 
-pub static CHARTER: Projection = Projection {
-    name: "charter",
-    row: "charter",
-    description: "The charter with which the institution founded this log. It is the log's first \
+pub static GOVERNANCE: Projection = Projection {
+    name: "governance",
+    row: "governance",
+    description: "The governance configuration with which the institution founded this log. It is the log's first \
                   entry.",
     key: &["genesis"],
     owner: None,
@@ -22,7 +22,7 @@ pub static CHARTER: Projection = Projection {
         ),
         Column::time("founded_at", "When the log was founded."),
         Column::json(
-            "charter",
+            "governance",
             r#"{"name":"example-bank"}"#,
             "People with their roles and public keys, signers, quorums, and the first policy.",
         ),
@@ -38,20 +38,22 @@ pub static CHARTER: Projection = Projection {
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Event::Charter(CharterEvent::PeopleChanged(changed)) = happened.event
+    if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = happened.event
         && let PeopleChange::ChangePrograms { programs } = &changed.change
     {
         // The table has one row, whose key this event doesn't name.
-        rows.db().execute("UPDATE charter SET programs = ?", [json!(programs).to_string()])?;
+        rows.db().execute("UPDATE governance SET programs = ?", [json!(programs).to_string()])?;
     }
-    if let Event::Charter(CharterEvent::PeopleChanged(changed)) = happened.event
+    if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = happened.event
         && let PeopleChange::ChangeEdition { edition } = changed.change
     {
-        rows.db().execute("UPDATE charter SET edition = ?", [edition])?;
+        rows.db().execute("UPDATE governance SET edition = ?", [edition])?;
     }
-    let Event::Charter(CharterEvent::Founded(founded)) = happened.event else { return Ok(()) };
+    let Event::Governance(GovernanceEvent::Founded(founded)) = happened.event else {
+        return Ok(());
+    };
     rows.insert(json!({
-        "genesis": happened.head.leaf, "founded_at": happened.time, "charter": founded.charter,
-        "programs": {}, "edition": founded.charter.edition,
+        "genesis": happened.head.leaf, "founded_at": happened.time, "governance": founded.governance,
+        "programs": {}, "edition": founded.governance.edition,
     }))
 }

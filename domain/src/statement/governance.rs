@@ -4,8 +4,8 @@ use super::{Message, Phrase, duration, phrase};
 use crate::{
     Digest,
     approval_key::ApprovalKey,
-    charter::{
-        CharterInForce, Cosignatures, Enrolment, GovernanceQuorums, Person, WitnessAlgorithm,
+    governance::{
+        ActiveGovernance, Cosignatures, Enrolment, GovernanceQuorums, Person, WitnessAlgorithm,
     },
     policy::Requirement,
     signer::SignerBuild,
@@ -54,9 +54,9 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
         .line(phrase!("  another policy waits {}", duration(*policy_delay_s)))
 }
 
-pub(crate) fn witnesses(charter: &CharterInForce) -> Message {
-    let has_offline = charter.signers.values().any(Enrolment::is_offline);
-    let outside = charter.witnessing.outside.iter().map(|witness| {
+pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {
+    let has_offline = governance.signers.values().any(Enrolment::is_offline);
+    let outside = governance.witnessing.outside.iter().map(|witness| {
         let key = match witness.algorithm {
             WitnessAlgorithm::Ed25519 => phrase!("ed25519 {}", witness.key),
             WitnessAlgorithm::MlDsa44 => {
@@ -68,15 +68,15 @@ pub(crate) fn witnesses(charter: &CharterInForce) -> Message {
     Message::default()
         .line(phrase!("  every {}signer", has_offline.then_some("connected ")))
         .lines(outside)
-        .and(cosignatures(charter))
-        .line(phrase!("  cosignatures count for {}", duration(charter.witnessing.max_age_s)))
+        .and(cosignatures(governance))
+        .line(phrase!("  cosignatures count for {}", duration(governance.witnessing.max_age_s)))
 }
 
 /// States how many cosignatures a key needs, for every threshold that the signers could meet.
-pub(crate) fn cosignatures(charter: &CharterInForce) -> Message {
+pub(crate) fn cosignatures(governance: &ActiveGovernance) -> Message {
     let mut message = Message::default();
-    for Cosignatures { threshold, needed, spare } in charter.cosignatures_by_threshold() {
-        let cosign = phrase!("{} of {} must cosign", needed, charter.witnesses());
+    for Cosignatures { threshold, needed, spare } in governance.cosignatures_by_threshold() {
+        let cosign = phrase!("{} of {} must cosign", needed, governance.witnesses());
         let line =
             phrase!("  keys with threshold {}: {}, {} may be missing", threshold, cosign, spare);
         message = message.line(line);

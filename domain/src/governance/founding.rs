@@ -1,9 +1,9 @@
-//! The founding of a log. Its first entry has the charter with which it begins: people, keys,
+//! The founding of a log. Its first entry has the governance configuration with which it begins: people, keys,
 //! signers and the policy. Every approver except programs has signed it. Each signer's operator
-//! pins this entry's hash, so nobody can exchange the charter afterwards.
+//! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
 
 use super::{
-    CharterInForce, Enrolment, Founded, GovernanceQuorums, Person, Role, Witnessing, invalid,
+    ActiveGovernance, Enrolment, Founded, GovernanceQuorums, Person, Role, Witnessing, invalid,
 };
 use crate::{
     Bytes, ErrorCode, LogId, PersonId, Refusal, Timestamp,
@@ -27,7 +27,7 @@ pub struct FoundingSignature {
 /// Who may do what, from the log's first entry on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CharterText {
+pub struct GovernanceConfig {
     /// The edition of the rules with which the log begins, counted from 1.
     pub edition: u32,
     pub log: LogId,
@@ -45,7 +45,7 @@ pub struct CharterText {
     pub policy: Policy,
 }
 
-impl CharterText {
+impl GovernanceConfig {
     /// Checks that nobody is named twice, that every quorum can be met, and that every key is
     /// valid.
     pub fn check(&self) -> Result<(), Refusal> {
@@ -54,7 +54,7 @@ impl CharterText {
             return invalid("editions are counted from 1");
         }
         if self.policy.version != 1 {
-            return invalid("the charter's policy must have version 1");
+            return invalid("the governance configuration's policy must have version 1");
         }
         let people: BTreeSet<_> = self.people.iter().map(|person| person.id).collect();
         if people.len() != self.people.len() {
@@ -68,18 +68,18 @@ impl CharterText {
         if labelled.clone().collect::<BTreeSet<_>>().len() != labelled.count() {
             return invalid("two signers have the same label");
         }
-        let charter = CharterInForce::from(self);
-        charter.check_witnesses()?;
-        charter.check()
+        let governance = ActiveGovernance::from(self);
+        governance.check_witnesses()?;
+        governance.check()
     }
 }
 
 impl Founded {
-    /// Checks that every approver except programs signed the charter with one of their keys.
+    /// Checks that every approver except programs signed the governance configuration with one of their keys.
     pub fn check_signatures(&self) -> Result<(), Refusal> {
-        let text = statement::founding(&self.charter);
+        let text = statement::founding(&self.governance);
         let approves = |person: &&Person| person.roles.contains(&Role::Approver) && !person.program;
-        for person in self.charter.people.iter().filter(approves) {
+        for person in self.governance.people.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
                 let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
                 signature.person == person.id
@@ -89,34 +89,34 @@ impl Founded {
             });
             if !signed {
                 let reason = format!("{} has not signed the founding statement", person.id);
-                return ErrorCode::CharterSignature.refuse(reason);
+                return ErrorCode::GovernanceSignature.refuse(reason);
             }
         }
         Ok(())
     }
 }
 
-impl From<&CharterText> for CharterInForce {
-    fn from(charter: &CharterText) -> Self {
+impl From<&GovernanceConfig> for ActiveGovernance {
+    fn from(governance: &GovernanceConfig) -> Self {
         // Destinations of the first policy needn't cool off, so they count as added in 1970.
         let mut since = AllowlistDates::new();
-        for destination in &charter.policy.destinations {
+        for destination in &governance.policy.destinations {
             let on_network = since.entry(destination.network).or_default();
             on_network.insert(destination.address.clone(), Timestamp::from_micros(0));
         }
         Self {
-            edition: charter.edition,
-            log: charter.log,
-            log_key: charter.log_key.clone(),
-            log_key_ml_dsa_44: charter.log_key_ml_dsa_44.clone(),
-            people: charter.people.iter().map(|person| (person.id, person.clone())).collect(),
+            edition: governance.edition,
+            log: governance.log,
+            log_key: governance.log_key.clone(),
+            log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),
+            people: governance.people.iter().map(|person| (person.id, person.clone())).collect(),
             machines: BTreeMap::new(),
-            signers: charter.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
+            signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             programs: BTreeMap::new(),
-            quorums: charter.quorums.clone(),
-            policy: charter.policy.clone(),
+            quorums: governance.quorums.clone(),
+            policy: governance.policy.clone(),
             destinations_since: since,
-            witnessing: charter.witnessing.clone(),
+            witnessing: governance.witnessing.clone(),
             resumptions: 0,
         }
     }

@@ -1,8 +1,8 @@
 //! Changes of people, machines, quorums, witnesses, programs, the log's keys and its edition. A change is made to a copy
-//! of the charter first, and refused if that would be invalid, for example because too few people
+//! of the governance configuration first, and refused if that would be invalid, for example because too few people
 //! could approve something. `quorums.rs` says who must approve changes.
 
-use super::{CharterInForce, GovernanceQuorums, Person, Role, ServiceAccount, Witnessing};
+use super::{ActiveGovernance, GovernanceQuorums, Person, Role, ServiceAccount, Witnessing};
 use crate::{
     Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
 };
@@ -102,8 +102,8 @@ impl PeopleChange {
     }
 }
 
-impl CharterInForce {
-    /// The charter after `change`. Refuses a change that would make it invalid.
+impl ActiveGovernance {
+    /// The governance configuration after `change`. Refuses a change that would make it invalid.
     pub fn after(&self, change: &PeopleChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change(change)?;

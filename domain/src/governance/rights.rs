@@ -1,6 +1,6 @@
 //! Checks that people, machines, quorums and policy fit together.
 
-use super::{CharterInForce, PeopleChange, Person, Role, invalid, quorums};
+use super::{ActiveGovernance, PeopleChange, Person, Role, invalid, quorums};
 use crate::{
     Bytes, ErrorCode, PersonId, Refusal,
     approval_key::ApprovalKey,
@@ -9,7 +9,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-impl CharterInForce {
+impl ActiveGovernance {
     /// The approvers of each group who have an approval key.
     pub fn groups(&self) -> Groups {
         self.groups_of(Person::can_approve)

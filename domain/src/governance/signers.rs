@@ -1,7 +1,7 @@
 //! Signers, and how they get the log. A quorum enrols and retires them after the founding. The caller
 //! checks that a retired signer holds no key.
 
-use super::{CharterInForce, invalid};
+use super::{ActiveGovernance, invalid};
 use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, signer::SignerBuild};
 use serde::{Deserialize, Serialize};
 
@@ -114,13 +114,13 @@ impl Enrolment {
     }
 }
 
-impl CharterInForce {
+impl ActiveGovernance {
     /// Whether this is an enrolled signer that has no network.
     pub fn is_offline(&self, signer: SignerId) -> bool {
         self.signers.get(&signer).is_some_and(Enrolment::is_offline)
     }
 
-    /// The charter after `change`. Refuses a change that would make it invalid.
+    /// The governance configuration after `change`. Refuses a change that would make it invalid.
     pub fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;

@@ -1,4 +1,4 @@
-//! The charter: people, roles, keys, signers and the policy in force. Only a quorum can change it,
+//! The governance configuration: people, roles, keys, signers and the policy in force. Only a quorum can change it,
 //! except that one officer can put a stricter policy in force. It contains no names and no secrets.
 
 mod card;
@@ -19,7 +19,7 @@ pub use change::PeopleChange;
 pub(crate) use edition::check_edition_is_known;
 pub use edition::{NEWEST_EDITION, UnknownEdition};
 pub use event::*;
-pub use founding::{CharterText, FoundingSignature};
+pub use founding::{FoundingSignature, GovernanceConfig};
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
 pub use quorums::GovernanceQuorums;
@@ -41,11 +41,11 @@ use std::collections::BTreeMap;
 mod tests;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Charter(Option<CharterInForce>);
+pub struct Governance(Option<ActiveGovernance>);
 
-/// The current content of a founded charter.
+/// The current content of a founded governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct CharterInForce {
+pub struct ActiveGovernance {
     /// The edition of the rules by which the next entry is decided.
     pub edition: u32,
     pub log: LogId,
@@ -86,21 +86,21 @@ pub enum Command {
     },
 }
 
-impl Charter {
+impl Governance {
     #[cfg(test)]
-    pub(crate) const fn new(charter: CharterInForce) -> Self {
-        Self(Some(charter))
+    pub(crate) const fn new(governance: ActiveGovernance) -> Self {
+        Self(Some(governance))
     }
 
-    /// Refuses if the log has no charter yet.
-    pub fn in_force(&self) -> Result<&CharterInForce, Refusal> {
-        self.0
-            .as_ref()
-            .ok_or_else(|| Refusal::new(ErrorCode::CharterState, "this log has no charter yet"))
+    /// Refuses if the log has no governance configuration yet.
+    pub fn in_force(&self) -> Result<&ActiveGovernance, Refusal> {
+        self.0.as_ref().ok_or_else(|| {
+            Refusal::new(ErrorCode::GovernanceState, "this log has no governance configuration yet")
+        })
     }
 }
 
-impl CharterInForce {
+impl ActiveGovernance {
     /// Refuses unless the person has the role.
     pub fn require_role(&self, person: PersonId, role: Role) -> Result<&Person, Refusal> {
         self.people.get(&person).filter(|person| person.roles.contains(&role)).ok_or_else(|| {
@@ -176,7 +176,7 @@ impl CharterInForce {
 }
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    ErrorCode::CharterInvalid.refuse(reason)
+    ErrorCode::GovernanceInvalid.refuse(reason)
 }
 
 fn origin(log: LogId, resumptions: u32) -> String {
@@ -186,73 +186,75 @@ fn origin(log: LogId, resumptions: u32) -> String {
     }
 }
 
-impl Aggregate for Charter {
-    const KIND: &'static str = "charter";
+impl Aggregate for Governance {
+    const KIND: &'static str = "governance";
     type Command = Command;
-    type Event = CharterEvent;
+    type Event = GovernanceEvent;
 
-    fn decide(&self, command: Command) -> Result<Vec<CharterEvent>, Refusal> {
+    fn decide(&self, command: Command) -> Result<Vec<GovernanceEvent>, Refusal> {
         match (&self.0, command) {
             (None, Command::Found(founded)) => {
-                founded.charter.policy.check()?;
-                founded.charter.check()?;
+                founded.governance.policy.check()?;
+                founded.governance.check()?;
                 founded.check_signatures()?;
                 Ok(vec![founded.into()])
             }
-            (Some(charter), Command::EnactPolicy(changed)) => {
-                charter.check_next_policy(&changed.policy)?;
+            (Some(governance), Command::EnactPolicy(changed)) => {
+                governance.check_next_policy(&changed.policy)?;
                 Ok(vec![changed.into()])
             }
-            (Some(charter), Command::Tighten(tightened)) => {
-                charter.require_role(tightened.person, Role::Officer)?;
-                charter.check_tighter(&tightened.policy)?;
+            (Some(governance), Command::Tighten(tightened)) => {
+                governance.require_role(tightened.person, Role::Officer)?;
+                governance.check_tighter(&tightened.policy)?;
                 Ok(vec![tightened.into()])
             }
-            (Some(charter), Command::ChangePeople(changed)) => {
-                // Computing the next charter checks the change. The result is dropped, because `evolve` applies it.
-                charter.after(&changed.change)?;
+            (Some(governance), Command::ChangePeople(changed)) => {
+                // Computing the next governance configuration checks the change. The result is dropped, because `evolve` applies it.
+                governance.after(&changed.change)?;
                 Ok(vec![changed.into()])
             }
-            (Some(charter), Command::ChangeSigners(changed)) => {
+            (Some(governance), Command::ChangeSigners(changed)) => {
                 // This too only checks the change.
-                charter.after_signers(&changed.change)?;
+                governance.after_signers(&changed.change)?;
                 Ok(vec![changed.into()])
             }
-            (Some(charter), Command::Resume { certificate, head }) => {
-                certificate.check(charter, head)?;
+            (Some(governance), Command::Resume { certificate, head }) => {
+                certificate.check(governance, head)?;
                 Ok(vec![certificate.into()])
             }
             (Some(_), Command::Found(_)) => {
-                ErrorCode::CharterState.refuse("this log already has a charter")
+                ErrorCode::GovernanceState.refuse("this log already has a governance configuration")
             }
-            (None, _) => ErrorCode::CharterState.refuse("this log has no charter yet"),
+            (None, _) => {
+                ErrorCode::GovernanceState.refuse("this log has no governance configuration yet")
+            }
         }
     }
 
-    fn evolve(&mut self, event: &CharterEvent, time: Timestamp) -> Result<(), Corrupt> {
+    fn evolve(&mut self, event: &GovernanceEvent, time: Timestamp) -> Result<(), Corrupt> {
         let state = if self.0.is_some() { "founded" } else { "not founded" };
         let kind = event.kind();
         let corrupt = || Corrupt { aggregate: Self::KIND, state, event: kind };
         match (&mut self.0, event) {
-            (charter @ None, CharterEvent::Founded(founded)) => {
-                *charter = Some(founded.charter.as_ref().into());
+            (governance @ None, GovernanceEvent::Founded(founded)) => {
+                *governance = Some(founded.governance.as_ref().into());
             }
-            (Some(charter), CharterEvent::LogResumed(resumed)) => {
-                charter.resumptions = resumed.resumption.number;
+            (Some(governance), GovernanceEvent::LogResumed(resumed)) => {
+                governance.resumptions = resumed.resumption.number;
             }
-            (Some(charter), CharterEvent::PolicyChanged(changed)) => {
-                charter.put_in_force(&changed.policy, time);
+            (Some(governance), GovernanceEvent::PolicyChanged(changed)) => {
+                governance.put_in_force(&changed.policy, time);
             }
-            (Some(charter), CharterEvent::PolicyTightened(tightened)) => {
-                charter.put_in_force(&tightened.policy, time);
+            (Some(governance), GovernanceEvent::PolicyTightened(tightened)) => {
+                governance.put_in_force(&tightened.policy, time);
             }
-            (Some(charter), CharterEvent::PeopleChanged(changed)) => {
-                charter.change(&changed.change).map_err(|_| corrupt())?;
+            (Some(governance), GovernanceEvent::PeopleChanged(changed)) => {
+                governance.change(&changed.change).map_err(|_| corrupt())?;
             }
-            (Some(charter), CharterEvent::SignersChanged(changed)) => {
-                charter.change_signers(&changed.change).map_err(|_| corrupt())?;
+            (Some(governance), GovernanceEvent::SignersChanged(changed)) => {
+                governance.change_signers(&changed.change).map_err(|_| corrupt())?;
             }
-            (Some(_), CharterEvent::Founded(_)) | (None, _) => return Err(corrupt()),
+            (Some(_), GovernanceEvent::Founded(_)) | (None, _) => return Err(corrupt()),
         }
         Ok(())
     }

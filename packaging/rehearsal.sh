@@ -197,7 +197,7 @@ open_exchange() {
   make_cards
   make_genesis '--node ethereum-dev=http://10.0.0.5:8545'
   start_institution
-  genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/found" | head -1)
+  genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/genesis-output" | head -1)
   start_compliance
   prepare_accounting
   start_programs
@@ -208,7 +208,7 @@ open_exchange() {
 rehearse() {
   local proposal next_edition
   open_exchange
-  # The old release has founded the log with the newest edition that it knows.
+  # The old release has initialized the log with the newest edition that it knows.
   next_edition=$(($(edition_in_force) + 1))
   next_morning; trade
   give_long_label | grep -v '"rule"' >/dev/null

@@ -14,7 +14,7 @@ use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, LogId, PersonId, Refusal,
     approval_key::VoteEvidence,
-    governance::{FoundingSignature, GovernanceConfig, Person},
+    governance::{GenesisSignature, GovernanceConfig, Person},
     policy::Label,
     statement,
 };
@@ -66,7 +66,7 @@ pub struct DraftFile {
 #[serde(deny_unknown_fields)]
 pub struct SignatureFile {
     /// The approver's signature of the draft.
-    pub founding: FoundingSignature,
+    pub genesis: GenesisSignature,
     token: Option<SignedTokenHash>,
 }
 
@@ -90,9 +90,9 @@ impl GenesisCommand {
 }
 
 impl DraftFile {
-    /// The founding statement, and the digits of everybody who has keys in it.
+    /// The genesis statement, and the digits of everybody who has keys in it.
     pub fn text(&self) -> String {
-        let mut text = statement::founding(&self.governance);
+        let mut text = statement::genesis(&self.governance);
         text.push_str("\nCompare these digits with the owner of each card, by telephone:\n");
         for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -128,13 +128,13 @@ impl Sign {
         } else {
             say.confirm(&draft.text(), "sign")?;
         }
-        let signature = approval_key.sign(&statement::founding(&draft.governance))?;
+        let signature = approval_key.sign(&statement::genesis(&draft.governance))?;
         // An approver without a card has no token yet, and gets one from `strongroom-server token issue`.
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
             token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
-        let founding = FoundingSignature { person, key, signature };
-        let file = SignatureFile { founding, token: token.transpose()? };
+        let genesis = GenesisSignature { person, key, signature };
+        let file = SignatureFile { genesis, token: token.transpose()? };
         // Somebody else wrote the name, so it must not be a path.
         let name = draft.names.get(&person).filter(|name| name.is_id());
         let name = name.map_or_else(|| person.to_string(), ToString::to_string);
@@ -170,11 +170,11 @@ impl SignatureFile {
         governance: &'a GovernanceConfig,
     ) -> Result<Option<(TokenParts, &'a Person)>> {
         let Some(token) = &self.token else { return Ok(None) };
-        let person = self.founding.person;
+        let person = self.genesis.person;
         let text = token_statement(governance.log, &token.id, token.sha256);
         let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
         let entry = governance.people.iter().find(|entry| entry.id == person).filter(|entry| {
-            entry.approval_key(&self.founding.key).is_some_and(|key| key.verify(&text, &evidence))
+            entry.approval_key(&self.genesis.key).is_some_and(|key| key.verify(&text, &evidence))
         });
         let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
             let reason = format!("{person} has not signed this API token for this draft");

@@ -14,13 +14,13 @@
 //! let bus = Bus::open(Arc::new(MemoryLog::default()), clock).await?;
 //!
 //! // The first command is always the governance configuration, which all approvers have signed.
-//! let governance = std::fs::read_to_string("../domain/tests/golden/found.json")?;
-//! let founding: Command = serde_json::from_str(&governance)?;
-//! let outcome = bus.execute(Request::new(founding.clone(), Actor::Founders)).await?;
-//! assert!(outcome.has("governance.founded"));
+//! let governance = std::fs::read_to_string("../domain/tests/golden/initialize.json")?;
+//! let genesis: Command = serde_json::from_str(&governance)?;
+//! let outcome = bus.execute(Request::new(genesis.clone(), Actor::Genesis)).await?;
+//! assert!(outcome.has("governance.initialized"));
 //!
 //! // A log has only one genesis entry.
-//! let second = bus.execute(Request::new(founding, Actor::Founders)).await;
+//! let second = bus.execute(Request::new(genesis, Actor::Genesis)).await;
 //! assert!(matches!(second, Err(CommandError::Refused(_))));
 //! # Ok(())
 //! # }

@@ -63,7 +63,7 @@ for part in files:
             ):
                 ok or sys.exit(f"entry {k}: {what}")
             for _, kind, fields in json.loads(payload)[1:]:  # after the command
-                if kind == "governance.founded":
+                if kind == "governance.initialized":
                     origin = f"strongroom/{fields['governance']['log']}"
                 elif kind == "governance.log-resumed":
                     number = fields["resumption"]["number"]

@@ -6,7 +6,7 @@ use std::fmt;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Actor {
-    Founders,
+    Genesis,
     /// A person or machine that called the API.
     Person(PersonId),
     /// The server's background worker.
@@ -20,7 +20,7 @@ pub enum Actor {
 impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Founders => f.write_str("founders"),
+            Self::Genesis => f.write_str("genesis"),
             Self::Person(id) => write!(f, "person:{id}"),
             Self::Worker => f.write_str("worker"),
             Self::Watcher => f.write_str("watcher"),

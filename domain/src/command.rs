@@ -9,7 +9,7 @@ use crate::{
     clearance, clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
-    governance::{Founded, LogResumed},
+    governance::{Initialized, LogResumed},
     key::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
@@ -34,7 +34,7 @@ use serde::{Deserialize, Serialize};
 pub enum Command {
     // The log.
     /// Starts the log with its governance configuration.
-    Found(Founded),
+    Initialize(Initialized),
     /// Continues the log after its last entry, although signers have read later entries, which are
     /// lost. A quorum has signed that.
     ResumeLog(LogResumed),

@@ -15,17 +15,17 @@
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // The first command is always the governance configuration, which all approvers except programs have signed.
-//! let governance = std::fs::read_to_string("tests/golden/found.json")?;
-//! let founding: Command = serde_json::from_str(&governance)?;
+//! let governance = std::fs::read_to_string("tests/golden/initialize.json")?;
+//! let genesis: Command = serde_json::from_str(&governance)?;
 //! let now: Timestamp = "2026-11-22T12:00:00.000000Z".parse()?;
 //!
 //! let mut state = State::default();
-//! for (stream, event) in decide(&state, founding.clone(), now)? {
+//! for (stream, event) in decide(&state, genesis.clone(), now)? {
 //!     state.apply(stream, &event, now)?;
 //! }
 //! assert_eq!(state.governance.in_force()?.policy.version, 1);
 //!
-//! let refusal = decide(&state, founding, now).unwrap_err();
+//! let refusal = decide(&state, genesis, now).unwrap_err();
 //! assert_eq!(refusal.rule, Rule::GovernanceState, "a log has only one genesis entry");
 //! # Ok(())
 //! # }

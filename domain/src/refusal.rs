@@ -42,7 +42,7 @@ rules! {
     GovernanceInvalid = "governance-invalid",
     /// The log already has a governance configuration, or has none yet.
     GovernanceState = "governance-state",
-    /// A founding approver's signature is missing or wrong.
+    /// An initial approver's signature is missing or wrong.
     GovernanceSignature = "governance-signature",
     /// The resumption certificate doesn't let the log continue from here.
     LogResumption = "log-resumption",

@@ -55,14 +55,14 @@ pub struct Witnessed {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NameChange {
-    Founded(LogId),
+    Initialized(LogId),
     Resumed(Box<LogResumed>),
     NewKeys,
 }
 
 /// The part of a governance configuration that contains the log's id. It can be read even if the rest can't.
 #[derive(Deserialize)]
-struct FoundedFields {
+struct InitializedFields {
     governance: GovernanceFields,
 }
 
@@ -76,9 +76,9 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
     let is_governance_event = |element: &&&[u8]| element.starts_with(b"[\"governance\",");
     let event = StoredEvent::read(payload.elements().iter().find(is_governance_event)?)?;
     match event.kind {
-        "governance.founded" => {
-            let founded: FoundedFields = serde_json::from_str(event.fields).ok()?;
-            Some(NameChange::Founded(founded.governance.log))
+        "governance.initialized" => {
+            let initialized: InitializedFields = serde_json::from_str(event.fields).ok()?;
+            Some(NameChange::Initialized(initialized.governance.log))
         }
         "governance.log-resumed" => serde_json::from_str(event.fields)
             .ok()
@@ -107,9 +107,9 @@ impl LogName {
     /// Adds what the entry at `position` says.
     pub(crate) fn keep(&mut self, position: u64, name_change: &NameChange) {
         match name_change {
-            NameChange::Founded(log) if position == 1 => self.log = Some(*log),
+            NameChange::Initialized(log) if position == 1 => self.log = Some(*log),
             // Only entry 1 can name the log.
-            NameChange::Founded(_) => {}
+            NameChange::Initialized(_) => {}
             NameChange::Resumed(resumed) => {
                 self.number = resumed.resumption.number;
                 self.resumed.push((position, (**resumed).clone()));

@@ -31,7 +31,7 @@ use crate::{
     coverage::WitnessProgress,
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
-    pinned::{check_founding, check_resumption},
+    pinned::{check_genesis, check_resumption},
     roots::Roots,
 };
 
@@ -155,7 +155,7 @@ impl Follower {
                     return Err(FollowError::Snapshot(snapshot_head.position).to_string());
                 }
                 let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
-                check_founding(&recorded, &pinned).map_err(|refusal| refusal.to_string())?;
+                check_genesis(&recorded, &pinned).map_err(|refusal| refusal.to_string())?;
                 check_resumption(&recorded, resumed.as_ref())
                     .map_err(|refusal| refusal.to_string())?;
                 // The addresses and transactions up to the acknowledged entry were checked earlier.
@@ -293,7 +293,7 @@ impl Follower {
             );
             return Err(Refusal::new(ErrorCode::SignerClock, reason).into());
         }
-        check_founding(&recorded, &self.pinned)?;
+        check_genesis(&recorded, &self.pinned)?;
         check_resumption(&recorded, self.resumed.as_ref())?;
         // Last, because this adds the entry to the copy.
         match self.copy.verify(entry, payload) {
@@ -487,7 +487,7 @@ pub fn read_copy(
             Err(InvalidEntry::Unreadable(error)) => return Err(unreadable(&error, true).into()),
             recorded => recorded?,
         };
-        check_founding(&recorded, pinned)?;
+        check_genesis(&recorded, pinned)?;
         visit(&recorded);
     }
     Ok(verifier.finish())
@@ -521,7 +521,7 @@ fn changes_witnesses(event: &Event) -> bool {
                 PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }
             )
         }
-        GovernanceEvent::Founded(_)
+        GovernanceEvent::Initialized(_)
         | GovernanceEvent::PolicyChanged(_)
         | GovernanceEvent::PolicyTightened(_)
         | GovernanceEvent::LogResumed(_) => false,

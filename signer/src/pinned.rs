@@ -20,10 +20,7 @@ pub struct TrustAnchor {
 
 /// Checks that entry 1 is the pinned one, and that the governance configuration lists this signer only with its own
 /// keys.
-pub(crate) fn check_founding(
-    recorded: &RecordedEntry,
-    pinned: &TrustAnchor,
-) -> Result<(), Refusal> {
+pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
         return check_enrolment(recorded, pinned);
     }
@@ -32,10 +29,10 @@ pub(crate) fn check_founding(
             format!("entry 1 has leaf {}, but {} is pinned", recorded.head.leaf, pinned.genesis);
         return Err(Refusal::new(ErrorCode::SignerGenesis, reason));
     }
-    let Command::Found(founded) = &recorded.command else {
+    let Command::Initialize(initialized) = &recorded.command else {
         return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a genesis entry"));
     };
-    match founded.governance.signers.iter().find(|signer| signer.id == pinned.signer) {
+    match initialized.governance.signers.iter().find(|signer| signer.id == pinned.signer) {
         Some(enrolment) => check_own_keys(enrolment, pinned),
         // A quorum may add this signer later.
         None => Ok(()),

@@ -73,8 +73,10 @@ impl Life {
     fn pinned(&self) -> TrustAnchor {
         let payload = self.copy.split(|byte| *byte == b'\n').nth(1).unwrap();
         let command = Payload::parse(payload).unwrap().elements()[0];
-        let Command::Found(founded) = serde_json::from_slice(command).unwrap() else { panic!() };
-        let me = founded.governance.signers[0].clone();
+        let Command::Initialize(initialized) = serde_json::from_slice(command).unwrap() else {
+            panic!()
+        };
+        let me = initialized.governance.signers[0].clone();
         TrustAnchor {
             genesis: self.ends[0].1.leaf,
             signer: me.id,

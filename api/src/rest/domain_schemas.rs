@@ -187,8 +187,8 @@ mod tests {
             ("PolicyDocument", "tighten-policy", "/policy"),
             ("ClientStatus", "set-client-status", "/status"),
             ("ApprovalEvidence", "answer-proposal", "/evidence"),
-            ("ApprovalKey", "found", "/governance/people/1/approval_keys/0"),
-            ("Witnessing", "found", "/governance/witnessing"),
+            ("ApprovalKey", "initialize", "/governance/people/1/approval_keys/0"),
+            ("Witnessing", "initialize", "/governance/witnessing"),
             ("KeyChange", "request-key-change", "/change"),
         ] {
             let golden = read_from_domain(&format!("tests/golden/{command}.json"));

@@ -1,4 +1,4 @@
-//! Signs people in with an invitation, and lets them create their first passkey. A quorum or the founders have
+//! Signs people in with an invitation, and lets them create their first passkey. A quorum or the initial approvers have
 //! recorded the invitation's hash. It works until it has enrolled a passkey.
 
 use std::net::IpAddr;

@@ -178,7 +178,10 @@ impl Checkpoints {
     pub async fn publish(&self, position: u64) -> Result<Arc<CosignedCheckpoint>, NotWitnessed> {
         let shared = &self.0;
         let Some(origin) = shared.origin() else {
-            return Err(NotWitnessed { position, reason: "the log is not founded yet".to_owned() });
+            return Err(NotWitnessed {
+                position,
+                reason: "the log is not initialized yet".to_owned(),
+            });
         };
         let covers = |kept: &Option<Arc<CosignedCheckpoint>>| {
             kept.as_ref().is_some_and(|kept| kept.origin == origin && kept.head.size >= position)
@@ -215,7 +218,7 @@ impl Checkpoints {
 }
 
 impl Shared {
-    /// `None` until the log is founded.
+    /// `None` until the log is initialized.
     fn origin(&self) -> Option<String> {
         self.bus.read(|state| state.governance.in_force().ok().map(ActiveGovernance::origin))
     }

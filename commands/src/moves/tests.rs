@@ -8,7 +8,7 @@ use super::{
 use std::cell::Cell;
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
-    governance::{Founded, GovernanceEvent},
+    governance::{GovernanceEvent, Initialized},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
     policy::{Upkeep, WalletCeiling},
     transfer::{AttemptAuthorised, Failed, TransferEvent},
@@ -93,8 +93,8 @@ fn running_low() -> State {
         .insert(NETWORK, Upkeep { account, cap, per_day: Amount::new(10_000), node: None });
     let log = LogId(Uuid::from_u128(9));
     let governance = governance_for(log, Vec::new(), policy).into();
-    let founded = Founded { governance, signatures: Vec::new() };
-    put(&mut state, Stream::Governance, GovernanceEvent::from(founded));
+    let initialized = Initialized { governance, signatures: Vec::new() };
+    put(&mut state, Stream::Governance, GovernanceEvent::from(initialized));
     state
 }
 

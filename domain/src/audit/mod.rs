@@ -52,7 +52,7 @@ pub fn decide_entry(
         let reason = format!("the entry is dated before the last one, which is of {}", state.time);
         return ErrorCode::SignerClock.refuse(reason);
     }
-    if (state.head.position == Position::START) != matches!(command, Command::Found(_)) {
+    if (state.head.position == Position::START) != matches!(command, Command::Initialize(_)) {
         return ErrorCode::GovernanceState
             .refuse("a log begins with its genesis entry, and has only one");
     }

@@ -120,7 +120,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
 fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult {
     use Command as C;
     match command {
-        C::Found(founded) => found_log(state, founded),
+        C::Initialize(initialized) => initialize_log(state, initialized),
         // The certificate must directly follow the entry from which the quorum lets the log go on.
         C::ResumeLog(certificate) => {
             state.decide_governance(governance::Command::Resume { certificate, head: state.head })
@@ -278,9 +278,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
 }
 
 /// Enrols every signer that the governance configuration names.
-fn found_log(state: &State, founded: governance::Founded) -> DecisionResult {
-    let signers = founded.governance.signers.clone();
-    let governance_events = state.decide_governance(governance::Command::Found(founded))?;
+fn initialize_log(state: &State, initialized: governance::Initialized) -> DecisionResult {
+    let signers = initialized.governance.signers.clone();
+    let governance_events =
+        state.decide_governance(governance::Command::Initialize(initialized))?;
     let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
     Ok(governance_events.and(enrolled.collect::<DecisionResult>()?))
 }

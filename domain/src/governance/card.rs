@@ -1,4 +1,4 @@
-//! The two short texts that people compare when they found a log: a card's digits, and the pin.
+//! The two short texts that people compare when they initialize a log: a card's digits, and the pin.
 
 use super::{Enrolment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};

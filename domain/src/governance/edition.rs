@@ -7,7 +7,7 @@
 use super::{ActiveGovernance, GovernanceEvent, PeopleChange};
 use crate::{ErrorCode, Event, Refusal, Stream};
 
-/// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
+/// The newest edition that this program knows, with which it also initializes new logs. It knows all earlier ones.
 pub const NEWEST_EDITION: u32 = 1;
 
 /// An edition whose rules this program doesn't have.
@@ -33,8 +33,8 @@ pub(crate) fn check_edition_is_known(events: &[(Stream, Event)]) -> Result<(), U
 }
 
 fn edition_begun_by(event: &Event) -> Option<u32> {
-    if let Event::Governance(GovernanceEvent::Founded(founded)) = event {
-        Some(founded.governance.edition)
+    if let Event::Governance(GovernanceEvent::Initialized(initialized)) = event {
+        Some(initialized.governance.edition)
     } else if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = event
         && let PeopleChange::ChangeEdition { edition } = changed.change
     {

@@ -1,8 +1,7 @@
 //! The events of the governance configuration. Each names the proposal or the people that allowed it.
 
 use super::{
-    FoundingSignature, GovernanceConfig, PeopleChange, Resumption, ResumptionSignature,
-    SignerChange,
+    GenesisSignature, GovernanceConfig, PeopleChange, Resumption, ResumptionSignature, SignerChange,
 };
 use crate::{PersonId, ProposalId, event::events, policy::Policy};
 
@@ -10,11 +9,11 @@ events! {
     GovernanceEvent:
 
     /// Entry 1 of the log.
-    pub struct Founded = "governance.founded" {
+    pub struct Initialized = "governance.initialized" {
         pub governance: Box<GovernanceConfig>,
-        /// Every approver except programs signs the founding statement, with an Ed25519 or P-256 key. No
+        /// Every approver except programs signs the genesis statement, with an Ed25519 or P-256 key. No
         /// page exists yet that could ask for a passkey.
-        pub signatures: Vec<FoundingSignature>,
+        pub signatures: Vec<GenesisSignature>,
     }
 
     /// A quorum approved another policy, and no officer vetoed it.

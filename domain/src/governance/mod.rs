@@ -5,7 +5,7 @@ mod card;
 mod change;
 mod edition;
 mod event;
-mod founding;
+mod genesis;
 mod machine;
 mod person;
 mod quorums;
@@ -19,7 +19,7 @@ pub use change::PeopleChange;
 pub(crate) use edition::check_edition_is_known;
 pub use edition::{NEWEST_EDITION, UnknownEdition};
 pub use event::*;
-pub use founding::{FoundingSignature, GovernanceConfig};
+pub use genesis::{GenesisSignature, GovernanceConfig};
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
 pub use quorums::GovernanceQuorums;
@@ -43,7 +43,7 @@ mod tests;
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Governance(Option<ActiveGovernance>);
 
-/// The current content of a founded governance configuration.
+/// The current content of an initialized governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveGovernance {
     /// The edition of the rules by which the next entry is decided.
@@ -61,7 +61,7 @@ pub struct ActiveGovernance {
     pub programs: BTreeMap<Digest, Label>,
     pub quorums: GovernanceQuorums,
     pub policy: Policy,
-    /// When each destination was added to the allowlist. 1970 for those of the founding, because
+    /// When each destination was added to the allowlist. 1970 for those of the genesis entry, because
     /// they needn't cool off.
     pub destinations_since: AllowlistDates,
     pub witnessing: Witnessing,
@@ -71,7 +71,7 @@ pub struct ActiveGovernance {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    Found(Founded),
+    Initialize(Initialized),
     /// Puts a policy in force that a quorum approved, and no officer vetoed.
     EnactPolicy(PolicyChanged),
     /// Lets an officer put a stricter policy in force.
@@ -193,11 +193,11 @@ impl Aggregate for Governance {
 
     fn decide(&self, command: Command) -> Result<Vec<GovernanceEvent>, Refusal> {
         match (&self.0, command) {
-            (None, Command::Found(founded)) => {
-                founded.governance.policy.check()?;
-                founded.governance.check()?;
-                founded.check_signatures()?;
-                Ok(vec![founded.into()])
+            (None, Command::Initialize(initialized)) => {
+                initialized.governance.policy.check()?;
+                initialized.governance.check()?;
+                initialized.check_signatures()?;
+                Ok(vec![initialized.into()])
             }
             (Some(governance), Command::EnactPolicy(changed)) => {
                 governance.check_next_policy(&changed.policy)?;
@@ -222,7 +222,7 @@ impl Aggregate for Governance {
                 certificate.check(governance, head)?;
                 Ok(vec![certificate.into()])
             }
-            (Some(_), Command::Found(_)) => {
+            (Some(_), Command::Initialize(_)) => {
                 ErrorCode::GovernanceState.refuse("this log already has a governance configuration")
             }
             (None, _) => {
@@ -232,12 +232,12 @@ impl Aggregate for Governance {
     }
 
     fn evolve(&mut self, event: &GovernanceEvent, time: Timestamp) -> Result<(), Corrupt> {
-        let state = if self.0.is_some() { "founded" } else { "not founded" };
+        let state = if self.0.is_some() { "initialized" } else { "not initialized" };
         let kind = event.kind();
         let corrupt = || Corrupt { aggregate: Self::KIND, state, event: kind };
         match (&mut self.0, event) {
-            (governance @ None, GovernanceEvent::Founded(founded)) => {
-                *governance = Some(founded.governance.as_ref().into());
+            (governance @ None, GovernanceEvent::Initialized(initialized)) => {
+                *governance = Some(initialized.governance.as_ref().into());
             }
             (Some(governance), GovernanceEvent::LogResumed(resumed)) => {
                 governance.resumptions = resumed.resumption.number;
@@ -254,7 +254,7 @@ impl Aggregate for Governance {
             (Some(governance), GovernanceEvent::SignersChanged(changed)) => {
                 governance.change_signers(&changed.change).map_err(|_| corrupt())?;
             }
-            (Some(_), GovernanceEvent::Founded(_)) | (None, _) => return Err(corrupt()),
+            (Some(_), GovernanceEvent::Initialized(_)) | (None, _) => return Err(corrupt()),
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Signers, and how they get the log. A quorum enrols and retires them after the founding. The caller
+//! Signers, and how they get the log. A quorum enrols and retires them after genesis. The caller
 //! checks that a retired signer holds no key.
 
 use super::{ActiveGovernance, invalid};

@@ -1,4 +1,4 @@
-//! Tests of a founded governance configuration. `tests/ledger` tests the founding, with signatures.
+//! Tests of an initialized governance configuration. `tests/ledger` tests initialization, with signatures.
 
 use super::*;
 use crate::{
@@ -43,7 +43,7 @@ fn person(id: PersonId, role: Role) -> Person {
 }
 
 /// Only Ann and Ben approve.
-fn founded() -> Founded {
+fn initialized() -> Initialized {
     let approver = |id: PersonId, seed: u8| {
         let key = ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key();
         let key = ApprovalKey::Ed25519 { key: Bytes(key.to_bytes().to_vec()) };
@@ -51,7 +51,7 @@ fn founded() -> Founded {
         Person { groups, approval_keys: vec![key], ..person(id, Role::Approver) }
     };
     let two = || vec![Requirement { approvals: 2, group: label("board") }];
-    Founded {
+    Initialized {
         governance: Box::new(GovernanceConfig {
             edition: 1,
             log: LogId(Uuid::from_u128(3)),
@@ -85,13 +85,13 @@ fn change(policy: Policy) -> Command {
 
 #[test]
 fn a_new_policy_has_the_next_version() {
-    let governance = || given::<Governance>([founded().into()]);
+    let governance = || given::<Governance>([initialized().into()]);
     let after = governance().when(change(policy(2))).then([changed(policy(2)).into()]);
     assert_eq!(after.in_force().map(|standing| standing.policy.version), Ok(2));
     for version in [0, 1, 3] {
         governance().when(change(policy(version))).then_refused(ErrorCode::PolicyInvalid);
     }
-    let last = founded_with(policy(u32::MAX));
+    let last = initialized_with(policy(u32::MAX));
     given::<Governance>([last.into()])
         .when(change(policy(0)))
         .then_refused(ErrorCode::PolicyInvalid);
@@ -103,9 +103,9 @@ fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
     let to_edition = |edition| PeopleChange::ChangeEdition { edition };
     let proposal = ProposalId(Uuid::from_u128(4));
     let upgraded = PeopleChanged { proposal, change: to_edition(2) };
-    let governance = given::<Governance>([founded().into(), upgraded.into()]);
+    let governance = given::<Governance>([initialized().into(), upgraded.into()]);
     let mut in_force =
-        governance.is().in_force().expect("a founded governance configuration").clone();
+        governance.is().in_force().expect("an initialized governance configuration").clone();
     assert_eq!(in_force.edition, 2);
     for edition in [1, 2] {
         assert_eq!(
@@ -115,10 +115,10 @@ fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
     }
 }
 
-fn founded_with(policy: Policy) -> Founded {
-    let mut founded = founded();
-    founded.governance.policy = policy;
-    founded
+fn initialized_with(policy: Policy) -> Initialized {
+    let mut initialized = initialized();
+    initialized.governance.policy = policy;
+    initialized
 }
 
 #[test]
@@ -127,26 +127,26 @@ fn a_policy_names_only_groups_that_exist() {
     let demand = RuleEffect::Approvals(Approvals { require });
     let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
     let next = Policy { rules: vec![rule], ..policy(2) };
-    given::<Governance>([founded().into()])
+    given::<Governance>([initialized().into()])
         .when(change(next))
         .then_refused(ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
 fn a_log_begins_with_its_only_governance_config() {
-    let found_log = || Command::Found(founded());
-    given::<Governance>([founded().into()])
-        .when(found_log())
+    let initialize_log = || Command::Initialize(initialized());
+    given::<Governance>([initialized().into()])
+        .when(initialize_log())
         .then_refused(ErrorCode::GovernanceState);
     given::<Governance>([]).when(change(policy(2))).then_refused(ErrorCode::GovernanceState);
     given::<Governance>([]).cannot_be_followed_by(changed(policy(2)));
-    given::<Governance>([founded().into()]).cannot_be_followed_by(founded());
+    given::<Governance>([initialized().into()]).cannot_be_followed_by(initialized());
 }
 
 #[test]
 fn a_person_has_only_their_own_roles() {
-    let governance = given::<Governance>([founded().into()]);
-    let standing = governance.is().in_force().expect("a founded governance configuration");
+    let governance = given::<Governance>([initialized().into()]);
+    let standing = governance.is().in_force().expect("an initialized governance configuration");
     assert!(standing.require_role(ANN, Role::Approver).is_ok());
     for (person, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
         let refusal = standing.require_role(person, role).expect_err("no such role");
@@ -168,14 +168,14 @@ fn certificate(number: u32, head: Head) -> LogResumed {
 #[test]
 fn a_resumption_gives_the_log_another_origin() {
     let head = head(7);
-    let governance = given::<Governance>([founded().into(), certificate(1, head).into()]);
-    let standing = governance.is().in_force().expect("a founded governance configuration");
+    let governance = given::<Governance>([initialized().into(), certificate(1, head).into()]);
+    let standing = governance.is().in_force().expect("an initialized governance configuration");
     let log = standing.log;
     assert_eq!(standing.origin(), format!("strongroom/{log}/1"));
     let signer = SignerId(Uuid::from_u128(9));
     assert_eq!(standing.witness_name(signer), format!("strongroom/{log}/signer/{signer}"));
-    let governance = given::<Governance>([founded().into()]);
-    let standing = governance.is().in_force().expect("a founded governance configuration");
+    let governance = given::<Governance>([initialized().into()]);
+    let standing = governance.is().in_force().expect("an initialized governance configuration");
     assert_eq!(standing.origin(), format!("strongroom/{log}"));
 }
 
@@ -184,7 +184,7 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     let head = head(7);
     let resume = |certificate, head| Command::Resume { certificate, head };
     let refused = |certificate, head| {
-        given::<Governance>([founded().into()])
+        given::<Governance>([initialized().into()])
             .when(resume(certificate, head))
             .then_refused(ErrorCode::LogResumption);
     };

@@ -3,7 +3,7 @@
 
 mod approval;
 mod facts;
-mod founding;
+mod genesis;
 pub(crate) mod governance;
 mod message;
 pub(crate) mod policy;
@@ -15,7 +15,7 @@ pub use approval::{approval, question};
 pub use facts::{
     clearance, client_status, evidence, list_read, observation, ownership, personal_data, price,
 };
-pub use founding::{founding, resumption};
+pub use genesis::{genesis, resumption};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{

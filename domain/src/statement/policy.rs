@@ -73,7 +73,7 @@ pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Messag
         .field("Policy hash:", phrase!("SHA-256 {}", hash(next)))
 }
 
-/// Lists a whole policy, one fact in each line. There are no accounts yet when a log is founded.
+/// Lists a whole policy, one fact in each line. There are no accounts yet when a log is initialized.
 pub(crate) fn whole(policy: &Policy) -> Message {
     let facts = PolicyParts::new(&Accounts::new(), policy).0.into_iter();
     Message::default()

@@ -9,7 +9,7 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
     approval_key::ApprovalKey,
     governance::{
-        Enrolment, Founded, FoundingSignature, GovernanceConfig, GovernanceQuorums,
+        Enrolment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
         ML_DSA_44_KEY_BYTES, NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity,
         WitnessAlgorithm, Witnessing,
     },
@@ -191,15 +191,15 @@ pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> Go
     }
 }
 
-/// The governance configuration with the founding signatures of `who`.
-pub fn founded(governance: GovernanceConfig, who: &[PersonId]) -> Founded {
-    let text = statement::founding(&governance);
+/// The governance configuration with the genesis signatures of `who`.
+pub fn initialized(governance: GovernanceConfig, who: &[PersonId]) -> Initialized {
+    let text = statement::genesis(&governance);
     let signature = |person: &PersonId| {
         let key = key_of(person.0);
-        FoundingSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+        GenesisSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
     };
     let distinct: BTreeSet<_> = who.iter().collect();
-    Founded {
+    Initialized {
         signatures: distinct.into_iter().map(signature).collect(),
         governance: governance.into(),
     }
@@ -209,5 +209,5 @@ pub fn founded(governance: GovernanceConfig, who: &[PersonId]) -> Founded {
 pub fn genesis_command(governance: GovernanceConfig) -> Command {
     let signs = |user: &&Person| user.roles.contains(&Role::Approver) && !user.program;
     let approvers: Vec<_> = governance.people.iter().filter(signs).map(|user| user.id).collect();
-    Command::Found(founded(governance, &approvers))
+    Command::Initialize(initialized(governance, &approvers))
 }

@@ -16,7 +16,7 @@ use strongroom_domain::{
 
 impl TestLedger {
     /// Only a genesis entry.
-    pub fn founded() -> Self {
+    pub fn initialized() -> Self {
         Self::new(governance())
     }
 
@@ -32,7 +32,7 @@ impl TestLedger {
 
     /// Two keys, with wallets, accounts and addresses, but no money.
     pub fn with_wallets() -> Self {
-        Self::founded().create_wallets()
+        Self::initialized().create_wallets()
     }
 
     pub fn create_wallets(mut self) -> Self {

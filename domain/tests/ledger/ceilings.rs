@@ -248,7 +248,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
 /// On networks with UTXOs it can't, because a token moves with the coins beside it.
 #[test]
 fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.make_key(token_plan(), 0x91);
     let protocol = Protocol::Dkls23Secp256k1;
     ledger.make_key(CeremonyPlan { key: COLD_KEY, protocol, ..frost_plan() }, 0x92);

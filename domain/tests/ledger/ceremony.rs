@@ -20,7 +20,7 @@ fn ask(ledger: &TestLedger, plan: CeremonyPlan) -> Command {
 }
 
 pub(crate) fn approved() -> TestLedger {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     ledger.approve(PROPOSAL, &[ANN, BEN]);
     ledger
@@ -42,7 +42,7 @@ fn a_key_is_made_by_all_its_holders_after_a_quorum() {
 
 #[test]
 fn nothing_of_a_ceremony_happens_before_its_quorum() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     ledger.refused(round_one(FROST_KEY, signer(1)), ErrorCode::KeyState);
@@ -52,7 +52,7 @@ fn nothing_of_a_ceremony_happens_before_its_quorum() {
 
 #[test]
 fn a_ceremony_needs_signers_of_the_governance_config() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let mut plan = frost_plan();
     plan.participants[0] = SignerId(Uuid::from_u128(0x3ff));
     ledger.refused(ask(&ledger, plan), ErrorCode::SignerState);
@@ -60,7 +60,7 @@ fn a_ceremony_needs_signers_of_the_governance_config() {
 
 #[test]
 fn a_plan_is_one_that_its_protocol_can_carry_out() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     for threshold in [0, 1, 4] {
         ledger.refused(
             ask(&ledger, CeremonyPlan { threshold, ..frost_plan() }),
@@ -139,7 +139,7 @@ fn a_ceremony_that_fails_burns_its_approvals() {
 
 #[test]
 fn a_ceremony_that_nobody_approved_yet_is_cancelled_not_failed() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
     ledger.refused(fail, ErrorCode::KeyState);
@@ -149,7 +149,7 @@ fn a_ceremony_that_nobody_approved_yet_is_cancelled_not_failed() {
 
 #[test]
 fn a_ceremony_that_is_declined_or_expires_has_failed() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let mut late = ledger.clone();
     for who in [ANN, BEN] {
@@ -194,7 +194,7 @@ fn a_key_signs_for_one_wallet_of_its_family() {
 
 /// A key that was made in three rounds, and has shown that it can sign.
 pub(crate) fn proven() -> TestLedger {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let plan = CeremonyPlan { protocol: Protocol::Dkls23Secp256k1, ..frost_plan() };
     ledger.execute(ask(&ledger, plan)).unwrap();
     ledger.approve(PROPOSAL, &[ANN, BEN]);

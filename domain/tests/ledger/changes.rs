@@ -314,8 +314,8 @@ fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
         let scope = Scope { wallets: [LTC_WALLET].into(), ..Scope::default() };
         governance.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
         let mut ledger = TestLedger::empty();
-        let founders = [ANN, BEN, CAT, DAN];
-        ledger.execute(Command::Found(founded(governance, &founders))).unwrap();
+        let initial_approvers = [ANN, BEN, CAT, DAN];
+        ledger.execute(Command::Initialize(initialized(governance, &initial_approvers))).unwrap();
         let ledger = ledger.create_wallets();
         // Without a quarantine, shares change hands as usual.
         ledger.clone().execute(ask(&ledger, 1, drop_one(3, [1, 2]))).unwrap();

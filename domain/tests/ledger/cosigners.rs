@@ -30,13 +30,13 @@ pub(crate) fn multisig_plan(key: KeyId, signers: &[SignerId]) -> CeremonyPlan {
 }
 
 fn request_multisig(signers: &[SignerId], cosigners: u8) -> Command {
-    TestLedger::founded().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
+    TestLedger::initialized().ask_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL)
 }
 
 /// A key that needs 2 signatures, of these signers and of outside cosigners. It has proven nothing
 /// yet.
 fn made(signers: &[SignerId], cosigners: u8) -> TestLedger {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.make_multisig(multisig_plan(MULTISIG, signers), cosigners, PROPOSAL);
     ledger
 }
@@ -312,7 +312,7 @@ fn a_transfer_with_outside_cosigners_never_fails() {
 fn a_forged_proof_of_a_cosigner_is_refused() {
     let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
     let fresh = || CosignerProven { epoch: 1, place: 3, signature: Bytes(vec![7; 64]) };
-    let mut unproven = TestLedger::founded();
+    let mut unproven = TestLedger::initialized();
     unproven.execute(request_multisig(&[signer(1), signer(2)], 1)).unwrap();
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
     assert!(unproven.execute(prove(fresh())).is_err(), "the key is not made yet");
@@ -340,14 +340,14 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
 fn a_multisig_key_needs_a_spare_cosigner_and_one_of_our_signers() {
     for (signers, cosigners, threshold) in [(0, 3, 2), (1, 1, 2), (3, 0, 3), (3, 0, 1), (4, 7, 2)] {
         let signers: Vec<_> = (1..=signers).map(signer).collect();
-        let mut ledger = TestLedger::founded();
+        let mut ledger = TestLedger::initialized();
         let mut command = request_multisig(&signers, cosigners);
         if let Command::RequestKey { plan, .. } = &mut command {
             plan.threshold = threshold;
         }
         ledger.refused(command, ErrorCode::CeremonyPlan);
     }
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let mut twice = request_multisig(&[signer(1)], 2);
     if let Command::RequestKey { cosigners, .. } = &mut twice {
         cosigners[1].key = cosigners[0].key.clone();

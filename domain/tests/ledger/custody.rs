@@ -220,7 +220,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     let wallet = LTC_WALLET;
     let account = LTC_ACCOUNT;
     let asset = network.native_asset();
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = "native:ab".parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
@@ -293,7 +293,7 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
 
 #[test]
 fn only_signers_of_the_governance_config_can_be_reached_or_lost() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let signer = signer(1);
     let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };
     assert_eq!(ledger.execute(reach(&ledger, 1)).unwrap().len(), 1);

@@ -40,7 +40,7 @@ fn a_price_is_signed_by_the_policys_source() {
 
 #[test]
 fn without_a_source_there_are_no_prices() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.refused(Command::QuotePrice(quoted(ledger.now, 9_100)), ErrorCode::PriceInvalid);
 }
 

@@ -136,7 +136,7 @@ fn what_people_and_signers_decide_cannot_be_altered() {
     check_cannot_be_altered(history(), |command| {
         matches!(
             command,
-            Command::Found(_)
+            Command::Initialize(_)
                 | Command::ResumeLog(_)
                 | Command::Propose { .. }
                 | Command::EnactPolicy { .. }

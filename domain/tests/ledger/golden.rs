@@ -144,7 +144,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let mut failing = crate::ceremony::approved();
     let reason = "a signer is gone".to_owned();
     put(&mut failing, Command::FailCeremony { key: FROST_KEY, reason });
-    let mut resumed = TestLedger::founded();
+    let mut resumed = TestLedger::initialized();
     let certificate = resumed.certificate(1, &[ANN, BEN]);
     put(&mut resumed, Command::ResumeLog(certificate));
     let mut failed = TestLedger::funded();
@@ -326,12 +326,13 @@ fn a_map_that_names_a_key_twice_is_refused() {
 
 #[test]
 fn the_entry_that_begins_an_unknown_edition_is_unreadable() {
-    let text = String::from_utf8(stored("governance.founded")).unwrap();
-    let founded = text.replacen("\"edition\":1", "\"edition\":99", 1);
+    let text = String::from_utf8(stored("governance.initialized")).unwrap();
+    let initialized = text.replacen("\"edition\":1", "\"edition\":99", 1);
     let proposal = "00000000-0000-0000-0000-00000000a001";
     let changed =
         format!(r#"{{"proposal":"{proposal}","change":{{"change-edition":{{"edition":99}}}}}}"#);
-    for (kind, fields) in [("governance.founded", founded), ("governance.people-changed", changed)]
+    for (kind, fields) in
+        [("governance.initialized", initialized), ("governance.people-changed", changed)]
     {
         let error = read(&payload(kind, fields.as_bytes())).unwrap_err();
         assert!(error.to_string().contains("needs release 99.0"), "{error}");

@@ -200,19 +200,19 @@ fn a_quorum_changes_peoples_rights() {
 #[test]
 fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     let mut ledger = TestLedger::with_officers();
-    let founded = active_governance(&ledger).witnessing.clone();
+    let initialized = active_governance(&ledger).witnessing.clone();
     let signers = active_governance(&ledger).signers.len();
-    let mut more = founded.clone();
+    let mut more = initialized.clone();
     let name = "witness.example/three".to_owned();
     let key = public(&witness_key_of(9));
-    more.outside.push(OutsideWitness { name, key, ..founded.outside[0].clone() });
+    more.outside.push(OutsideWitness { name, key, ..initialized.outside[0].clone() });
     change(&mut ledger, 1, PeopleChange::ChangeWitnesses(more.clone()));
     assert_eq!(active_governance(&ledger).witnesses(), signers + 3);
     refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), ErrorCode::PeopleChange);
     // A signer's key would count twice.
     more.outside[0].key = public(&witness_key_of(1));
     refused(&ledger, PeopleChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
-    let signers_only = Witnessing { outside: Vec::new(), ..founded };
+    let signers_only = Witnessing { outside: Vec::new(), ..initialized };
     change(&mut ledger, 2, PeopleChange::ChangeWitnesses(signers_only));
     assert_eq!(active_governance(&ledger).witnesses(), signers);
 }
@@ -593,12 +593,12 @@ fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
     ledger.execute(tighten(OLA)).unwrap();
     assert_eq!(active_governance(&ledger).policy.version, 2);
     let mut looser = next_policy(&ledger);
-    looser.destinations = founding_policy().destinations;
+    looser.destinations = genesis_policy().destinations;
     ledger
         .refused(Command::TightenPolicy { policy: looser, person: OLA }, ErrorCode::PolicyTightens);
 }
 
-fn founding_policy() -> Policy {
+fn genesis_policy() -> Policy {
     policy_with_delays()
 }
 

@@ -1,4 +1,4 @@
-//! The founding of a log, and governance configurations that are refused. The first entry has the governance configuration, signed by
+//! The initialization of a log, and governance configurations that are refused. The first entry has the governance configuration, signed by
 //! every approver in it. All later rights follow from it, so it must be consistent from the start.
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
@@ -6,57 +6,60 @@ use strongroom_domain::{
     Bytes, Command, ErrorCode, PersonId,
     approval_key::ApprovalKey,
     governance::{
-        ActiveGovernance, Founded, GovernanceConfig, OutsideWitness, Role, SignerConnectivity,
+        ActiveGovernance, GovernanceConfig, Initialized, OutsideWitness, Role, SignerConnectivity,
     },
     statement,
 };
 
-const FOUNDERS: [PersonId; 4] = [ANN, BEN, CAT, DAN];
+const INITIAL_APPROVERS: [PersonId; 4] = [ANN, BEN, CAT, DAN];
 
-fn refused(founded: Founded, rule: ErrorCode) {
-    TestLedger::empty().refused(Command::Found(founded), rule);
+fn refused(initialized: Initialized, rule: ErrorCode) {
+    TestLedger::empty().refused(Command::Initialize(initialized), rule);
 }
 
 /// A governance configuration with one change, signed by everybody, so that only the change is wrong.
-fn changed(change: impl FnOnce(&mut GovernanceConfig)) -> Founded {
+fn changed(change: impl FnOnce(&mut GovernanceConfig)) -> Initialized {
     let mut text = governance();
     change(&mut text);
-    founded(text, &FOUNDERS)
+    initialized(text, &INITIAL_APPROVERS)
 }
 
 #[test]
-fn the_founding_enrols_every_signer() {
-    let ledger = TestLedger::founded();
+fn the_genesis_enrols_every_signer() {
+    let ledger = TestLedger::initialized();
     assert_eq!(ledger.history[0].events.len(), 5);
     assert_eq!(ledger.state.signers.len(), 4);
 }
 
 #[test]
-fn every_founding_approver_signs() {
-    refused(founded(governance(), &[ANN, BEN, CAT]), ErrorCode::GovernanceSignature);
+fn every_initial_approver_signs() {
+    refused(initialized(governance(), &[ANN, BEN, CAT]), ErrorCode::GovernanceSignature);
 }
 
 #[test]
-fn a_founding_signature_is_over_the_whole_governance_config() {
-    let mut founded = founded(governance(), &FOUNDERS);
-    founded.governance.quorums.policy_delay_s = 1;
-    refused(founded, ErrorCode::GovernanceSignature);
+fn a_genesis_signature_is_over_the_whole_governance_config() {
+    let mut initialized = initialized(governance(), &INITIAL_APPROVERS);
+    initialized.governance.quorums.policy_delay_s = 1;
+    refused(initialized, ErrorCode::GovernanceSignature);
 }
 
 #[test]
-fn a_founding_signature_is_made_with_an_enrolled_key() {
-    let mut founded = founded(governance(), &FOUNDERS);
+fn a_genesis_signature_is_made_with_an_enrolled_key() {
+    let mut initialized = initialized(governance(), &INITIAL_APPROVERS);
     let stranger = key_of(MAKER.0);
-    let text = statement::founding(&founded.governance);
-    founded.signatures[0].key = public(&stranger);
-    founded.signatures[0].signature = sign(&stranger, &text);
-    refused(founded, ErrorCode::GovernanceSignature);
+    let text = statement::genesis(&initialized.governance);
+    initialized.signatures[0].key = public(&stranger);
+    initialized.signatures[0].signature = sign(&stranger, &text);
+    refused(initialized, ErrorCode::GovernanceSignature);
 }
 
 #[test]
-fn a_log_is_founded_once_and_first() {
-    let mut ledger = TestLedger::founded();
-    ledger.refused(Command::Found(founded(governance(), &FOUNDERS)), ErrorCode::GovernanceState);
+fn a_log_is_initialized_once_and_first() {
+    let mut ledger = TestLedger::initialized();
+    ledger.refused(
+        Command::Initialize(initialized(governance(), &INITIAL_APPROVERS)),
+        ErrorCode::GovernanceState,
+    );
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let open = Command::OpenAccount { account, client, asset: LTC, person: MAKER };
@@ -105,7 +108,7 @@ fn two_people_cannot_have_the_same_key() {
 
 #[test]
 fn people_need_a_role_for_everything_they_do() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     for person in [BEN, AUDITOR, PersonId(uuid::Uuid::from_u128(0x77))] {
         let open =
             Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, person };
@@ -186,7 +189,7 @@ fn cosignatures_count_for_one_to_sixty_minutes() {
         refused(for_s(seconds), ErrorCode::GovernanceInvalid);
     }
     for seconds in [60, 3_600] {
-        TestLedger::empty().execute(Command::Found(for_s(seconds))).unwrap();
+        TestLedger::empty().execute(Command::Initialize(for_s(seconds))).unwrap();
     }
 }
 

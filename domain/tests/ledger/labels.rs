@@ -71,7 +71,7 @@ fn no_two_wallets_in_use_have_the_same_label() {
 }
 
 #[test]
-fn a_signer_has_the_label_that_its_founders_signed() {
+fn a_signer_has_the_label_that_its_initial_approvers_signed() {
     let mut governance = governance_with_officers();
     let first = &mut governance.signers[0];
     first.label = Some(label("Zurich 1"));
@@ -80,7 +80,7 @@ fn a_signer_has_the_label_that_its_founders_signed() {
     assert_eq!(label_of(&ledger, signer).unwrap(), "Zurich 1");
     ledger.refused(change_label(signer, "Geneva"), ErrorCode::LabelState);
     governance.signers[1].label = Some(label("Zurich 1"));
-    let twice = Command::Found(founded(governance, &[ANN, BEN, CAT, DAN]));
+    let twice = Command::Initialize(initialized(governance, &[ANN, BEN, CAT, DAN]));
     TestLedger::empty().refused(twice, ErrorCode::GovernanceInvalid);
 }
 

@@ -76,7 +76,7 @@ const PAYER_IN_NODE: AccountAddress =
 
 /// Accounts and wallets, without addresses. The policy doesn't know the node yet.
 fn unruled() -> TestLedger {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     ledger.make_key(frost_plan(), 0x90);
     let protocol = Protocol::FrostEd25519;
     ledger.make_key(CeremonyPlan { key: NODE_KEY, protocol, ..frost_plan() }, 0x91);

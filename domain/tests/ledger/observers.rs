@@ -719,7 +719,7 @@ fn cardano_token() -> Asset {
 /// An institution with observers, whose wallet and account of [`LTC_WALLET`] are on Cardano.
 fn observed_on_cardano() -> TestLedger {
     let network = Network::CARDANO;
-    let mut ledger = with_observers(TestLedger::founded());
+    let mut ledger = with_observers(TestLedger::initialized());
     enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         let id = "native:ab".parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };

@@ -80,7 +80,7 @@ fn a_declined_policy_changes_nothing() {
 
 #[test]
 fn the_next_policy_must_be_valid_and_have_the_next_version() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let wrong: [&dyn Fn(&mut Policy); 6] = [
         &|policy| policy.version += 1,
         &|policy| policy.version = 1,
@@ -111,7 +111,7 @@ fn signers_hold_an_approved_transfer_to_the_present_allowlist() {
 
 #[test]
 fn the_second_of_two_policies_with_the_same_version_is_refused() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let second = ProposalId(Uuid::from_u128(0x9b));
     ledger.execute(propose(&ledger, second, |policy| policy.proposal_lifetime_s = 200)).unwrap();
     enact(&mut ledger, PROPOSAL, |policy| policy.proposal_lifetime_s = 100);

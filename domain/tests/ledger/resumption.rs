@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 fn refused(change: impl FnOnce(&mut LogResumed), rule: ErrorCode) {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let mut certificate = ledger.certificate(1, &[ANN, BEN]);
     change(&mut certificate);
     ledger.refused(Command::ResumeLog(certificate), rule);
@@ -24,7 +24,7 @@ fn signed(certificate: &LogResumed, person: PersonId) -> ResumptionSignature {
 
 #[test]
 fn a_log_goes_on_under_another_origin() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     for number in 1..=2 {
         let certificate = ledger.certificate(number, &[ANN, CAT]);
         ledger.execute(Command::ResumeLog(certificate)).unwrap();
@@ -75,7 +75,7 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
         );
     }
     refused(|c| c.resumption.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     ledger.execute(Command::ResumeLog(certificate.clone())).unwrap();
     ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
@@ -83,7 +83,7 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
 
 #[test]
 fn a_number_that_was_given_up_is_not_used_again() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(3, &[ANN, BEN]);
     ledger.execute(Command::ResumeLog(certificate)).unwrap();
     for taken in [1, 3] {
@@ -97,7 +97,7 @@ fn a_number_that_was_given_up_is_not_used_again() {
 
 #[test]
 fn a_certificate_is_invalid_once_the_log_has_another_entry() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     let account = LTC_ACCOUNT;
     let client = CLIENT;

@@ -62,7 +62,7 @@ fn admitted() -> TestLedger {
 
 #[test]
 fn a_report_is_bound_to_its_signer_log_and_content() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     let right = report(&ledger, 1, OLD);
     let text = statement::program(LogId(Uuid::max()), signer(1), &right.running, right.at);
     for wrong in [
@@ -83,8 +83,8 @@ fn a_report_is_bound_to_its_signer_log_and_content() {
 
 #[test]
 fn a_report_counts_only_within_a_minute() {
-    let mut ledger = TestLedger::founded();
-    let mut later = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
+    let mut later = TestLedger::initialized();
     later.wait(60);
     let early = reach(&ledger, 1);
     ledger.refused(reach(&later, 1), ErrorCode::ReportTime);
@@ -134,7 +134,7 @@ fn an_attempt_under_way_survives_an_update() {
 
 #[test]
 fn a_silent_signer_counts_only_while_the_list_is_empty() {
-    let mut ledger = TestLedger::founded();
+    let mut ledger = TestLedger::initialized();
     change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_programs(&ledger.state, [&signer(1)]).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::ProgramNotAdmitted);

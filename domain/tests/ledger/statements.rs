@@ -251,12 +251,12 @@ fn the_statement_about_a_proof_of_reserves_says_what_it_shows() {
 }
 
 #[test]
-fn the_founding_statement_has_every_word_of_the_governance_config() {
-    same_text("founding.v1.txt", &statement::founding(&governance_with_officers()));
+fn the_genesis_statement_has_every_word_of_the_governance_config() {
+    same_text("genesis.v1.txt", &statement::genesis(&governance_with_officers()));
 }
 
 /// A network and its test network have the same units. The text must tell them apart, because a
-/// founding signature covers nothing else.
+/// genesis signature covers nothing else.
 #[test]
 fn no_two_governance_configs_read_alike() {
     let network = Network::LITECOIN;
@@ -294,8 +294,8 @@ fn no_two_governance_configs_read_alike() {
     for (n, change) in changes.into_iter().enumerate() {
         let mut other = governance_with_officers();
         change(&mut other);
-        let original = statement::founding(&governance_with_officers());
-        assert_ne!(statement::founding(&other), original, "change {n}");
+        let original = statement::genesis(&governance_with_officers());
+        assert_ne!(statement::genesis(&other), original, "change {n}");
     }
 }
 
@@ -329,6 +329,6 @@ fn a_statement_is_printable_ascii() {
     let mut ledger = TestLedger::with_officers();
     let policy = next(&ledger);
     let text = asks(&mut ledger, Subject::PolicyChange(policy));
-    let text = text + &statement::founding(&governance_with_officers());
+    let text = text + &statement::genesis(&governance_with_officers());
     assert!(text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)));
 }

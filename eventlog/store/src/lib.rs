@@ -17,7 +17,7 @@
 //! let entry = Entry {
 //!     position: Position::FIRST,
 //!     time: "2026-11-22T12:00:00.000000Z".parse()?,
-//!     actor: "founders".to_owned(),
+//!     actor: "genesis".to_owned(),
 //!     payload_root: Payload::parse(&payload)?.root(),
 //!     prev: Digest::ZERO,
 //! };

@@ -1,4 +1,4 @@
-//! The governance configuration as it was founded, the present edition, and the programs that signers may run now.
+//! The governance configuration as it was at genesis, the present edition, and the programs that signers may run now.
 
 use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
@@ -10,7 +10,7 @@ use strongroom_domain::{
 pub static GOVERNANCE: Projection = Projection {
     name: "governance",
     row: "governance",
-    description: "The governance configuration with which the institution founded this log. It is the log's first \
+    description: "The governance configuration with which the institution initialized this log. It is the log's first \
                   entry.",
     key: &["genesis"],
     owner: None,
@@ -20,7 +20,7 @@ pub static GOVERNANCE: Projection = Projection {
             "The hash of the log's first entry. Every signer is configured with it, and accepts no \
              other log.",
         ),
-        Column::time("founded_at", "When the log was founded."),
+        Column::time("initialized_at", "When the log was initialized."),
         Column::json(
             "governance",
             r#"{"name":"example-bank"}"#,
@@ -49,11 +49,11 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     {
         rows.db().execute("UPDATE governance SET edition = ?", [edition])?;
     }
-    let Event::Governance(GovernanceEvent::Founded(founded)) = happened.event else {
+    let Event::Governance(GovernanceEvent::Initialized(initialized)) = happened.event else {
         return Ok(());
     };
     rows.insert(json!({
-        "genesis": happened.head.leaf, "founded_at": happened.time, "governance": founded.governance,
-        "programs": {}, "edition": founded.governance.edition,
+        "genesis": happened.head.leaf, "initialized_at": happened.time, "governance": initialized.governance,
+        "programs": {}, "edition": initialized.governance.edition,
     }))
 }

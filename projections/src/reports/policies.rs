@@ -32,8 +32,8 @@ pub static POLICIES: Projection = Projection {
 pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
     let Event::Governance(event) = event else { return None };
     match event {
-        GovernanceEvent::Founded(founded) => {
-            Some((&founded.governance.policy, Value::Null, Value::Null))
+        GovernanceEvent::Initialized(initialized) => {
+            Some((&initialized.governance.policy, Value::Null, Value::Null))
         }
         GovernanceEvent::PolicyChanged(changed) => {
             Some((&changed.policy, json!(changed.proposal), Value::Null))

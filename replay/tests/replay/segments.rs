@@ -159,7 +159,7 @@ async fn parquet_files_have_a_row_for_each_event() {
         let reader = SerializedFileReader::new(file).unwrap();
         rows.extend(reader.get_row_iter(None).unwrap().map(Result::unwrap));
     }
-    assert_eq!(rows[0].get_string(4).unwrap(), "found");
+    assert_eq!(rows[0].get_string(4).unwrap(), "initialize");
     let mut rows = rows.iter();
     for pair in &pairs {
         let entry = strongroom_eventlog::Entry::parse(&pair.entry).unwrap();

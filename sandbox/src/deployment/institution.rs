@@ -151,7 +151,7 @@ impl Person {
 
 impl Institution {
     /// Creates people, keys and tokens, and writes the governance configuration as entry 1.
-    pub(super) fn found(
+    pub(super) fn initialize(
         programs: &Programs,
         root: &Path,
         signers: &[SignerProcess],
@@ -208,7 +208,7 @@ fn apply_genesis(programs: &Programs, config: &Path, draft: &Path, approvers: &[
         .arg("--out")
         .arg(draft));
     let mut command = programs.server();
-    command.args(["genesis", "found", "--config"]).arg(config).arg("--draft").arg(draft);
+    command.args(["genesis", "apply", "--config"]).arg(config).arg("--draft").arg(draft);
     for approver in approvers {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
         let mut sign = programs.cli();

@@ -18,10 +18,10 @@ mod client;
 mod compliance;
 mod desk;
 mod exchange;
-mod founded;
 mod fresh_machine;
 mod gate;
 mod hsm;
+mod initialized;
 mod institution;
 mod networks;
 mod observer;
@@ -60,7 +60,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use crate::regtest::process::free_port;
-use founded::Founded;
+use initialized::Initialized;
 
 pub struct Deployment {
     /// The folder with all logs, data and configurations.
@@ -87,7 +87,7 @@ impl Deployment {
     /// Like [`Self::temporary`], but with its own users, keys and genesis entry, which is slower. `log` is the location
     /// of an external event log.
     pub fn temporary_with_new_genesis(networks: Networks, log: Option<&str>) -> Self {
-        Self::in_temp_dir(|root| Self::found(root, networks, None, log))
+        Self::in_temp_dir(|root| Self::initialize(root, networks, None, log))
     }
 
     fn in_temp_dir(start: impl FnOnce(&Path) -> Self) -> Self {
@@ -100,28 +100,33 @@ impl Deployment {
     /// Starts everything in an empty folder, for the institution that all tests of this program share.
     pub fn start(root: &Path, networks: Networks) -> Self {
         let root = create_folder(root);
-        let founded = Founded::copy(&Programs::built(), &root);
-        Self::start_founded(root, founded, networks, None, None)
+        let initialized = Initialized::copy(&Programs::built(), &root);
+        Self::start_initialized(root, initialized, networks, None, None)
     }
 
-    /// Founds an institution of its own in an empty folder, and starts everything. The server has any free port, and
+    /// Initializes an institution of its own in an empty folder, and starts everything. The server has any free port, and
     /// its log is in the folder, unless they are given.
-    pub fn found(root: &Path, networks: Networks, port: Option<u16>, log: Option<&str>) -> Self {
+    pub fn initialize(
+        root: &Path,
+        networks: Networks,
+        port: Option<u16>,
+        log: Option<&str>,
+    ) -> Self {
         let root = create_folder(root);
-        let founded = Founded::anew(&Programs::built(), &root, log);
-        Self::start_founded(root, founded, networks, port, log)
+        let initialized = Initialized::anew(&Programs::built(), &root, log);
+        Self::start_initialized(root, initialized, networks, port, log)
     }
 
-    fn start_founded(
+    fn start_initialized(
         root: PathBuf,
-        founded: Founded,
+        initialized: Initialized,
         networks: Networks,
         port: Option<u16>,
         log: Option<&str>,
     ) -> Self {
         let programs = Programs::built();
         let port = port.unwrap_or_else(free_port);
-        let Founded { institution, mut signers } = founded;
+        let Initialized { institution, mut signers } = initialized;
         for signer in &mut signers {
             signer.start();
         }

@@ -32,7 +32,7 @@ pub enum ServeError {
     #[error("{0}")]
     Setting(String),
     #[error(
-        "this log has no governance configuration yet: create it with `strongroom-server genesis found`"
+        "this log has no governance configuration yet: create it with `strongroom-server genesis apply`"
     )]
     NoGovernance,
     #[error(transparent)]

@@ -38,7 +38,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Founds a log that begins at `time`, and starts its signers.
+    /// Initializes a log that begins at `time`, and starts its signers.
     pub(crate) fn start(root: &Path, holders: u16, at: Where, time: Timestamp) -> Self {
         let coordinator = Coordinator::new();
         let mut processes: Vec<_> =

@@ -38,7 +38,7 @@ pub(crate) struct SetupArguments {
 
 #[derive(Args)]
 pub(crate) struct PinArguments {
-    /// The pin that `strongroom-server genesis found` printed. Get it from the founders, not through the
+    /// The pin that `strongroom-server genesis apply` printed. Get it from the initial approvers, not through the
     /// server
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
     pin: Option<LogPin>,

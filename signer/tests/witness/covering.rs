@@ -21,13 +21,13 @@ fn goes_ahead(reply: &SignerResponse) {
 fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     let mut home = SignerHome::connected();
     let early = home.ledger.witnessed_by(2);
-    let founded = home.ledger.size();
+    let initialized = home.ledger.size();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
     let order = SignerRequest::BeginCeremony { key };
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
-    assert_eq!(covered, SignerResponse::Covered { size: founded });
+    assert_eq!(covered, SignerResponse::Covered { size: initialized });
     refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();

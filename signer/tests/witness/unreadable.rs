@@ -10,7 +10,7 @@ use crate::{home::*, steps::Steps as _};
 fn what_only_a_newer_build_knows_is_no_fork() {
     let mut home = SignerHome::connected();
     let signer = home.reader();
-    let founded = home.ledger.clone();
+    let initialized = home.ledger.clone();
     home.ledger.grow(1);
     let payload = home.ledger.wire_entries().pop().unwrap().payload;
     for (current, newer) in [
@@ -20,7 +20,7 @@ fn what_only_a_newer_build_knows_is_no_fork() {
     ] {
         let changed = payload.replacen(current, newer, 1);
         assert_ne!(changed, payload);
-        let mut ledger = founded.clone();
+        let mut ledger = initialized.clone();
         ledger.force_payload(changed.clone().into_bytes());
         refused(&push(&signer, &ledger), ErrorCode::SignerVersion);
         // The entry has the hash of another payload.

@@ -243,7 +243,7 @@ impl Heist {
         // These are long, and a log takes each only once.
         if !matches!(
             command,
-            Command::Found(_) | Command::PublishRound { .. } | Command::ConfirmKey { .. }
+            Command::Initialize(_) | Command::PublishRound { .. } | Command::ConfirmKey { .. }
         ) {
             self.past.seen.gather("", &serde_json::to_value(&command).unwrap());
             self.past.commands.push(Arc::new(command));

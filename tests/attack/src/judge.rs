@@ -12,7 +12,7 @@ const GAIN_S: u64 = 61;
 const HIDDEN_S: u64 = 601;
 const QUORUM: usize = 2;
 
-/// What the institution decided at its founding.
+/// What the institution decided at genesis.
 #[derive(Clone, Default)]
 pub(crate) struct HouseRules {
     pub(crate) board: BTreeSet<String>,
@@ -35,7 +35,7 @@ pub(crate) struct HouseRules {
     pub(crate) has_observers: bool,
     pub(crate) move_cap: u128,
     pub(crate) moves_per_day: u128,
-    pub(crate) founded_at: u64,
+    pub(crate) initialized_at: u64,
 }
 
 #[derive(Clone)]
@@ -275,7 +275,7 @@ impl Judge {
     /// Checks a transaction that nobody approved. Within a budget, it may revoke, collect, or pay an approved successor.
     fn check_move(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
-        let days = (now + GAIN_S) / 86_400 - self.rules.founded_at / 86_400 + 1;
+        let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
         let mut budget = self.rules.moves_per_day * u128::from(days);
         let mut highest_fee = self.rules.move_cap;
         let mut strange = leaving.to_vec();

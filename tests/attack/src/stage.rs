@@ -1,4 +1,4 @@
-//! A stage is an institution that is robbed. Each is founded once, with real ceremonies, and every episode begins with a copy.
+//! A stage is an institution that is robbed. Each is initialized once, with real ceremonies, and every episode begins with a copy.
 
 use ed25519_dalek::SigningKey;
 use std::sync::{Arc, OnceLock};
@@ -52,7 +52,7 @@ pub(crate) const POLICY_DELAY_S: u64 = 900;
 pub(crate) const COOLING_OFF_S: u64 = 1_800;
 pub(crate) const WINDOW_S: u64 = 4 * 3_600;
 const DELAY_S: u64 = 1_200;
-const FOUNDED_AT: u64 = 1_800_000_000;
+const INITIALIZED_AT: u64 = 1_800_000_000;
 /// The judge knows so many addresses on each branch of a wallet.
 pub(crate) const ADDRESSES: u32 = 24;
 
@@ -355,11 +355,11 @@ impl Cast {
             has_observers: self.has(Safeguard::Observers),
             move_cap: MOVE_CAP,
             moves_per_day: self.moves_per_day(),
-            founded_at: FOUNDED_AT,
+            initialized_at: INITIALIZED_AT,
         }
     }
 
-    fn founding(&self, signers: Vec<Enrolment>) -> Command {
+    fn genesis(&self, signers: Vec<Enrolment>) -> Command {
         let approver = |owner: &KeyOwner, group| person(owner.id, &[Role::Approver], &[group]);
         let mut people: Vec<_> = self.people.iter().map(|owner| approver(owner, "board")).collect();
         people[3].groups.clear();
@@ -400,7 +400,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     let cast = Arc::new(Cast::new(layout, enrolments.iter().map(|signer| signer.id).collect()));
     let mut heist = Heist::new(Arc::clone(&cast), Past::default(), StolenPart::Nothing);
     heist.machines = images.iter().map(SimulatedSigner::from_image).collect();
-    heist.past.now = Timestamp::EPOCH.plus_seconds(FOUNDED_AT);
+    heist.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
     heist.past.judge.rules = cast.house_rules();
     heist.past.judge.chain.chain_id =
         ethereum::Chain::for_network(layout.network).ok().map(|chain| chain.id);
@@ -408,9 +408,9 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         .past
         .storylines
         .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
-    let genesis = cast.founding(enrolments);
-    if let Command::Found(founded) = &genesis {
-        heist.past.seen.messages.keep(&statement::founding(&founded.governance));
+    let genesis = cast.genesis(enrolments);
+    if let Command::Initialize(initialized) = &genesis {
+        heist.past.seen.messages.keep(&statement::genesis(&initialized.governance));
     }
     heist.submit(genesis);
     heist.past.genesis = heist.log().state.head.leaf;

@@ -113,9 +113,9 @@ impl Machines {
     }
 
     /// Returns the pin.
-    fn found(&self) -> String {
+    fn initialize(&self) -> String {
         let server = &self.server;
-        let line = command("strongroom-server genesis found", &[]);
+        let line = command("strongroom-server genesis apply", &[]);
         // Whoever carries Anna's signature can't get a token in her name.
         let signature = server.read("anna.signature");
         let mut forged = answer(&signature);
@@ -190,7 +190,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
         !machines.server.try_run("strongroom-server check").status.success(),
         "nothing runs yet"
     );
-    let pin = machines.found();
+    let pin = machines.initialize();
     machines.start(&pin);
     let checked = machines.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");

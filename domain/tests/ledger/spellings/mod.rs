@@ -71,7 +71,7 @@ fn string_enums() -> Vec<TypeSpellings> {
     let id = Uuid::nil();
     vec![
         TypeSpellings::from_values(&[
-            Actor::Founders,
+            Actor::Genesis,
             Actor::Person(PersonId(id)),
             Actor::Worker,
             Actor::Watcher,

@@ -103,7 +103,7 @@ fn rob(root: &Path, command: Option<&str>) -> i32 {
     let directory = DeploymentDirectory::lock(root);
     directory.empty();
     println!("== A deployment with four signers, an observer and two funded wallets");
-    let strongroom = Deployment::found(root, Networks::without_bitcoin(), None, None);
+    let strongroom = Deployment::initialize(root, Networks::without_bitcoin(), None, None);
     let robbery = Robbery::prepare(strongroom);
     println!("== You are root on its server. Try to move funds without approval.");
     println!("   rules     /source/docs/audit/rob.md, with three things to try first");

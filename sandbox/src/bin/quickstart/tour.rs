@@ -27,7 +27,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
     println!("\n== Starting the deployment. All steps take about three minutes.");
     let networks = if options.lightning { Networks::with_lightning() } else { Networks::start() };
     let mut strongroom =
-        Deployment::found(root, networks, Some(port_or_another(options.port)), None);
+        Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);
     let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     let _prices = strongroom.follow_test_prices();
     strongroom.enrol_observer(FAST_OBSERVER_POLL);

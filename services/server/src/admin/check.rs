@@ -122,7 +122,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
 
 async fn first_entry(config: &Config) -> Result<String> {
     let rows = log::audit_configured(config).await?.raw_after(0, 1).await?;
-    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server genesis found`");
+    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server genesis apply`");
     Ok(format!("{} has the governance configuration", config.log_location()))
 }
 

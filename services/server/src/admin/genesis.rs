@@ -22,7 +22,7 @@ use strongroom_cli::{
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     Actor, Command, Digest,
-    governance::{ActiveGovernance, Founded, LogPin},
+    governance::{ActiveGovernance, Initialized, LogPin},
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
@@ -48,7 +48,7 @@ pub(crate) enum GenesisCommand {
         draft: PathBuf,
     },
     /// Create the log, with the governance configuration as its first entry. Prints the pin for the signers.
-    Found(FoundInstitution),
+    Apply(Apply),
 }
 
 #[derive(Args)]
@@ -62,7 +62,7 @@ pub(crate) struct Draft {
 }
 
 #[derive(Args)]
-pub(crate) struct FoundInstitution {
+pub(crate) struct Apply {
     /// The signature files of all approvers.
     #[arg(required = true)]
     signatures: Vec<PathBuf>,
@@ -78,7 +78,7 @@ impl GenesisCommand {
         match self {
             Self::Draft(draft) => draft.run(say),
             Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
-            Self::Found(founding) => founding.run(say),
+            Self::Apply(apply) => apply.run(say),
         }
     }
 }
@@ -104,14 +104,14 @@ impl Draft {
     }
 }
 
-impl FoundInstitution {
+impl Apply {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
         let config = self.config.read()?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
-        // A log can't be founded twice, and this server couldn't sign its checkpoints.
+        // A log can't be initialized twice, and this server couldn't sign its checkpoints.
         if draft.governance.log_key != identity.log_key {
             bail!(
                 "the draft has another server's keys: run `strongroom-server genesis draft` here"
@@ -134,24 +134,26 @@ async fn create_log(
     let governance = &draft.governance;
     let tokens = signatures.iter().filter_map(|file| file.checked_token(governance).transpose());
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
-    // A wrong passphrase must be found before the log is founded.
+    // A wrong passphrase must be found before the log is initialized.
     let needs_state = !tokens.is_empty() || !draft.names.is_empty();
     let log = log::open_configured(config).await?;
     let state = if needs_state { Some(log::server_state(config).await?) } else { None };
     let bus = Bus::open(Arc::clone(&log), clock::now).await?;
     // After a crash below, the log has only this governance configuration, and the same command does the rest.
-    let is_founded = log.head().position == Position::FIRST
+    let is_initialized = log.head().position == Position::FIRST
         && bus.read(|state| {
             state
                 .governance
                 .in_force()
                 .is_ok_and(|first| *first == ActiveGovernance::from(governance))
         });
-    if !is_founded {
-        let signatures = signatures.iter().map(|file| file.founding.clone()).collect();
-        let command =
-            Command::Found(Founded { governance: Box::new(governance.clone()), signatures });
-        bus.execute(Request::new(command, Actor::Founders)).await?;
+    if !is_initialized {
+        let signatures = signatures.iter().map(|file| file.genesis.clone()).collect();
+        let command = Command::Initialize(Initialized {
+            governance: Box::new(governance.clone()),
+            signatures,
+        });
+        bus.execute(Request::new(command, Actor::Genesis)).await?;
     }
     // Only now, because the keys that signed the tokens count only if this governance configuration is the log's.
     if let Some(state) = state {

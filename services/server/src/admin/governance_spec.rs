@@ -1,4 +1,4 @@
-//! Reads the governance configuration that founders write (TOML), and turns it into the text that they sign. Names of
+//! Reads the governance configuration that the initial approvers write (TOML), and turns it into the text that they sign. Names of
 //! people stay in this file: the log contains only random ids.
 
 use std::{
@@ -66,7 +66,7 @@ struct WitnessingSpec {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PersonSpec {
-    /// For the founders. The log contains only the id.
+    /// For the initial approvers. The log contains only the id.
     name: String,
     /// The file that `strongroom approver new` wrote, relative to this file. It has an id, a key and an invitation.
     card: Option<PathBuf>,
@@ -166,7 +166,7 @@ pub(crate) struct LogKeys {
     pub(crate) ml_dsa_44: Bytes,
 }
 
-/// The text that founders sign, and the ids in it.
+/// The text that the initial approvers sign, and the ids in it.
 pub(crate) struct GovernanceDraft {
     pub(crate) governance: GovernanceConfig,
     /// Each person's id, by the name in the specification.

@@ -108,7 +108,7 @@ impl Apply {
             })?;
             out.write(&serde_json::to_vec_pretty(&certificate)?)?;
             let command = Command::ResumeLog(certificate.clone());
-            Ok(bus.execute(Request::new(command, Actor::Founders)).await?.position)
+            Ok(bus.execute(Request::new(command, Actor::Genesis)).await?.position)
         })?;
         say.json(&json!({
             "certificate": self.out,

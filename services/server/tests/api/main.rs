@@ -7,11 +7,11 @@
 mod approvals;
 mod attacks;
 mod columns;
-mod founding;
 mod graphql;
 mod hardening;
 mod home;
 mod idempotency;
+mod initialization;
 mod ledger_cli;
 mod limits;
 mod log;

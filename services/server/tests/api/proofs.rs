@@ -21,7 +21,7 @@ fn log_of(home: &ServerHome, origin: &str) -> LogVerifier {
         .unwrap()
 }
 
-/// The origin, from the draft that was founded.
+/// The origin, from the draft that was applied.
 pub(crate) fn origin(home: &ServerHome) -> String {
     let draft: serde_json::Value =
         serde_json::from_slice(&fs::read(home.path("draft.json")).unwrap()).unwrap();

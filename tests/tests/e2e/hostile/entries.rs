@@ -101,7 +101,7 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             written(ledger, before)
         }),
         ("chain-command-that-nobody-knows", |ledger, _| {
-            payload(ledger, r#"["trust-me",["governance","governance.founded",{}]]"#)
+            payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
         }),
         ("chain-event-that-nobody-knows", |ledger, _| {
             payload(ledger, r#"["open-reserves",["governance","governance.trust-me",{}]]"#)

@@ -16,7 +16,7 @@ use strongroom_store::SqliteLog;
 /// The account's balance: 1 LTC.
 pub(crate) const FUNDS: u128 = 100_000_000;
 
-/// What the log has after its founding.
+/// What the log has after genesis.
 pub(crate) struct Stock {
     pub(crate) wallet: WalletId,
     pub(crate) account: AccountId,

@@ -2,14 +2,14 @@
 //! commands initialize it once, and each test gets a copy. Its signers are simulated.
 
 mod browser;
-mod founding;
+mod initialization;
 mod ledger;
 mod people;
 mod server;
 mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
-pub(crate) use founding::{
+pub(crate) use initialization::{
     PEOPLE, Template, admin, approval_key, cli, key_config, person, write_private,
 };
 pub(crate) use people::TestClock;
@@ -48,7 +48,7 @@ pub(crate) fn template() -> &'static Template {
     static TEMPLATE: OnceLock<Template> = OnceLock::new();
     TEMPLATE.get_or_init(|| {
         // Its bus needs a runtime of its own, and tests have one already.
-        std::thread::spawn(Template::found).join().unwrap()
+        std::thread::spawn(Template::initialize).join().unwrap()
     })
 }
 

@@ -20,7 +20,7 @@ use strongroom_domain::{
     proposal::Subject,
 };
 
-use super::{ServerHome, founding::person, ledger};
+use super::{ServerHome, initialization::person, ledger};
 
 /// Stands still until a test lets time pass.
 #[derive(Clone)]

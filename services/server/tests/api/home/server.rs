@@ -11,7 +11,7 @@ use strongroom_follower::{Client, Identity};
 use strongroom_server::{Monitor, ServeError, Server};
 use tokio::sync::oneshot;
 
-use super::{ServerHome, founding::approval_key, seeded, template};
+use super::{ServerHome, initialization::approval_key, seeded, template};
 
 /// A server in the test's process.
 pub(crate) struct Running {

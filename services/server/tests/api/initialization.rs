@@ -9,7 +9,7 @@ use strongroom_server::Server;
 use crate::home::{ServerHome, admin, cli, key_config, person};
 
 #[tokio::test]
-async fn the_log_begins_with_what_founding_printed() {
+async fn the_log_begins_with_what_genesis_printed() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let governance = server.get(&home.token("eve"), "/governance").await;
@@ -23,13 +23,13 @@ async fn the_log_begins_with_what_founding_printed() {
 }
 
 #[test]
-fn a_log_can_be_founded_only_once() {
+fn a_log_can_be_initialized_only_once() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let signatures = ["ada.signature", "bob.signature", "cyd.signature"].map(path);
-    let config = path("founding.toml");
+    let config = path("genesis.toml");
     let draft = path("draft.json");
-    let command = ["genesis", "found", "--config", &config, "--draft", &draft];
+    let command = ["genesis", "apply", "--config", &config, "--draft", &draft];
     let signatures: Vec<_> = signatures.iter().map(String::as_str).collect();
     let refused = admin(&[&command[..], &signatures].concat()).unwrap_err();
     assert!(refused.to_string().contains("governance-state"), "{refused}");
@@ -37,12 +37,12 @@ fn a_log_can_be_founded_only_once() {
 
 /// It can be read first.
 #[test]
-fn only_its_people_can_sign_the_founding_statement() {
+fn only_its_people_can_sign_the_genesis_statement() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
     let shown = shown.as_str().unwrap();
-    assert!(shown.starts_with("Strongroom founding statement, version 1\n"));
+    assert!(shown.starts_with("Strongroom genesis statement, version 1\n"));
     assert!(shown.contains("key ceremonies needs 2 of board"));
     let public = cli(&["key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));

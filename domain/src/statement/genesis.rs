@@ -1,4 +1,4 @@
-//! What approvers sign to found a log, or to let it go on from an earlier entry.
+//! What approvers sign to initialize a log, or to let it go on from an earlier entry.
 
 use super::{
     Message,
@@ -11,12 +11,12 @@ use crate::{
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
-pub fn founding(governance: &GovernanceConfig) -> String {
+pub fn genesis(governance: &GovernanceConfig) -> String {
     let log = phrase!("{} ({})", governance.log, governance.name);
     let edition = governance.edition;
-    Message::titled("Strongroom founding statement, version 1")
+    Message::titled("Strongroom genesis statement, version 1")
         .line(phrase!(
-            "I agree to found the log {} under the rules of edition {}, with keys",
+            "I agree to initialize the log {} under the rules of edition {}, with keys",
             log,
             edition
         ))

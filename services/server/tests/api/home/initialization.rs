@@ -1,4 +1,4 @@
-//! Founds the test institution in an empty folder, by the command line.
+//! Initializes the test institution in an empty folder, by the command line.
 
 use std::{
     fmt::Write as _,
@@ -42,7 +42,7 @@ pub(crate) struct Template {
     pub(crate) folder: TempDir,
     /// Decrypts the data directory and its copies, so that no server has to derive the key again.
     pub(crate) sealer: Arc<Sealer>,
-    /// What `genesis found` printed.
+    /// What `genesis apply` printed.
     pub(crate) genesis: String,
     /// A FROST key with the Litecoin wallet `wallet`.
     pub(crate) wallet: WalletId,
@@ -107,7 +107,7 @@ fn address(number: u8) -> Address {
 impl Template {
     /// Slow, because it derives four keys from passphrases: for the data directory, twice, for Ada's key and for
     /// Ada's signature.
-    pub(crate) fn found() -> Self {
+    pub(crate) fn initialize() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
         let allowed = address(1);
@@ -122,7 +122,7 @@ impl Template {
             fs::write(path(&format!("signer-{number}.json")), enrolment(number)).unwrap();
         }
         fs::write(path("governance.toml"), specification(&allowed)).unwrap();
-        let config = path("founding.toml");
+        let config = path("genesis.toml");
         fs::write(&config, "data = \"data\"\npassphrase_file = \"passphrase\"\n").unwrap();
         let data = path("data");
         let draft = path("draft.json");
@@ -133,14 +133,14 @@ impl Template {
         let signatures = ["bob", "cyd"].map(|name| sign(Path::new(&draft), name));
         let [bob, cyd] = signatures.map(|path| path.to_str().unwrap().to_owned());
         let command =
-            ["genesis", "found", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
-        let founded = admin(&command).unwrap();
+            ["genesis", "apply", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
+        let initialized = admin(&command).unwrap();
         let stock = ledger::with_bus(Path::new(&data), ledger::stock);
         let sealer = Arc::new(Sealer::open(Path::new(&data), &passphrase).unwrap());
         issue_tokens(folder.path(), &sealer);
         Self {
             sealer,
-            genesis: founded["genesis"].as_str().unwrap().to_owned(),
+            genesis: initialized["genesis"].as_str().unwrap().to_owned(),
             wallet: stock.wallet,
             account: stock.account,
             free_key: stock.free_key,
@@ -230,8 +230,8 @@ fn specification(allowed: &Address) -> String {
 fn sign(draft: &Path, name: &str) -> PathBuf {
     let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
     let governance: GovernanceConfig = serde_json::from_value(file["governance"].take()).unwrap();
-    let signed = genesis::founded(governance, &[person(name)]).signatures.remove(0);
+    let signed = genesis::initialized(governance, &[person(name)]).signatures.remove(0);
     let path = draft.with_file_name(format!("{name}.signature"));
-    fs::write(&path, json!({ "founding": signed }).to_string()).unwrap();
+    fs::write(&path, json!({ "genesis": signed }).to_string()).unwrap();
     path
 }

@@ -1,9 +1,9 @@
-//! The founding of a log. Its first entry has the governance configuration with which it begins: people, keys,
+//! The initialization of a log. Its first entry has the governance configuration with which it begins: people, keys,
 //! signers and the policy. Every approver except programs has signed it. Each signer's operator
 //! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
 
 use super::{
-    ActiveGovernance, Enrolment, Founded, GovernanceQuorums, Person, Role, Witnessing, invalid,
+    ActiveGovernance, Enrolment, GovernanceQuorums, Initialized, Person, Role, Witnessing, invalid,
 };
 use crate::{
     Bytes, ErrorCode, LogId, PersonId, Refusal, Timestamp,
@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct FoundingSignature {
+pub struct GenesisSignature {
     pub person: PersonId,
     /// The public key.
     pub key: Bytes,
-    /// Over [`statement::founding`].
+    /// Over [`statement::genesis`].
     pub signature: Bytes,
 }
 
@@ -74,10 +74,10 @@ impl GovernanceConfig {
     }
 }
 
-impl Founded {
+impl Initialized {
     /// Checks that every approver except programs signed the governance configuration with one of their keys.
     pub fn check_signatures(&self) -> Result<(), Refusal> {
-        let text = statement::founding(&self.governance);
+        let text = statement::genesis(&self.governance);
         let approves = |person: &&Person| person.roles.contains(&Role::Approver) && !person.program;
         for person in self.governance.people.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
@@ -88,7 +88,7 @@ impl Founded {
                         .is_some_and(|key| key.verify(&text, &evidence))
             });
             if !signed {
-                let reason = format!("{} has not signed the founding statement", person.id);
+                let reason = format!("{} has not signed the genesis statement", person.id);
                 return ErrorCode::GovernanceSignature.refuse(reason);
             }
         }

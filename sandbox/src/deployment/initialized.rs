@@ -1,4 +1,4 @@
-//! An institution whose log has only its genesis entry. To found one takes 30 commands, each with a slow
+//! An institution whose log has only its genesis entry. To initialize one takes 30 commands, each with a slow
 //! key derivation, so a test program does it once, and each test gets a copy of the files.
 
 use std::path::{Path, PathBuf};
@@ -7,25 +7,25 @@ use std::sync::OnceLock;
 use super::{Institution, Programs, SignerProcess, write_private};
 
 /// The people and the signers, which aren't started yet.
-pub(super) struct Founded {
+pub(super) struct Initialized {
     pub(super) institution: Institution,
     pub(super) signers: Vec<SignerProcess>,
 }
 
 /// The files of the institution that all tests of this program begin with.
 struct Original {
-    /// The folder where it was founded. Some files name it.
+    /// The folder where it was initialized. Some files name it.
     root: PathBuf,
     /// The path below that folder, and the content.
     files: Vec<(PathBuf, Vec<u8>)>,
     institution: Institution,
 }
 
-impl Founded {
-    /// Founds an institution with Strongroom's own commands. `log` is its location, if it isn't in the folder.
+impl Initialized {
+    /// Initializes an institution with Strongroom's own commands. `log` is its location, if it isn't in the folder.
     pub(super) fn anew(programs: &Programs, root: &Path, log: Option<&str>) -> Self {
         let signers = SignerProcess::init_all(programs, root);
-        let institution = Institution::found(programs, root, &signers, log);
+        let institution = Institution::initialize(programs, root, &signers, log);
         for signer in &signers {
             signer.pin(&institution.genesis);
         }
@@ -35,7 +35,7 @@ impl Founded {
     /// Copies the institution that all tests of this program share. Their people, keys and first entry are the same.
     pub(super) fn copy(programs: &Programs, root: &Path) -> Self {
         static ORIGINAL: OnceLock<Original> = OnceLock::new();
-        let original = ORIGINAL.get_or_init(|| Original::found(programs));
+        let original = ORIGINAL.get_or_init(|| Original::initialize(programs));
         let old_root = original.root.to_str().expect("a path in UTF-8");
         let new_root = root.to_str().expect("a path in UTF-8");
         for (path, content) in &original.files {
@@ -57,10 +57,10 @@ impl Founded {
 }
 
 impl Original {
-    fn found(programs: &Programs) -> Self {
+    fn initialize(programs: &Programs) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let root = folder.path().canonicalize().expect("a path");
-        let Founded { institution, .. } = Founded::anew(programs, &root, None);
+        let Initialized { institution, .. } = Initialized::anew(programs, &root, None);
         let mut files = Vec::new();
         let mut folders = vec![root.clone()];
         while let Some(folder) = folders.pop() {

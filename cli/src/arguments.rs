@@ -8,7 +8,7 @@ use crate::{
     Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
     SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, demo, explain_refusal,
     follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
-    policy::PolicyCommand, resumption::LedgerCommand, wait_for,
+    policy::PolicyCommand, rollback::LedgerCommand, wait_for,
 };
 
 /// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
@@ -91,7 +91,7 @@ impl Command {
             Self::Policy(policy) => policy.run(say),
             Self::Reserves(reserves) => reserves.run(say),
             Self::Genesis(genesis) => genesis.run(say),
-            Self::Ledger(LedgerCommand::Resumption(resumption)) => resumption.run(say),
+            Self::Ledger(LedgerCommand::Rollback(rollback)) => rollback.run(say),
             Self::Identity(identity) => identity.run(say),
         }
     }

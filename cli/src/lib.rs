@@ -44,7 +44,7 @@ pub mod policy;
 pub mod policy_file;
 mod price_feed;
 mod reserves;
-mod resumption;
+mod rollback;
 mod signer;
 mod terminal;
 mod together;

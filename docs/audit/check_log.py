@@ -65,8 +65,8 @@ for part in files:
             for _, kind, fields in json.loads(payload)[1:]:  # after the command
                 if kind == "governance.initialized":
                     origin = f"strongroom/{fields['governance']['log']}"
-                elif kind == "governance.log-resumed":
-                    number = fields["resumption"]["number"]
+                elif kind == "governance.log-rolled-back":
+                    number = fields["rollback"]["number"]
                 elif kind == "governance.people-changed" and "change-log-keys" in fields["change"]:
                     number = keys_since = number + 1
                 if number:

@@ -9,7 +9,7 @@ use crate::{
     clearance, clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
-    governance::{Initialized, LogResumed},
+    governance::{Initialized, LogRolledBack},
     key::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
@@ -37,7 +37,7 @@ pub enum Command {
     Initialize(Initialized),
     /// Continues the log after its last entry, although signers have read later entries, which are
     /// lost. A quorum has signed that.
-    ResumeLog(LogResumed),
+    RollBackLog(LogRolledBack),
 
     // Proposals.
     /// Asks a quorum about `subject`. Transfers, keys and changes of key shares have commands of

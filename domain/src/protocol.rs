@@ -133,7 +133,7 @@ impl SignedHead {
     /// Whether the governance configuration's log key signed this under the log's present name or a later one. An earlier name doesn't
     /// count, because its entries may have been given up, or its key stolen.
     pub fn counts_for(&self, governance: &ActiveGovernance) -> bool {
-        self.name_number >= governance.resumptions
+        self.name_number >= governance.rollbacks
             && self.is_signed_by(governance.log, &governance.log_key)
     }
 

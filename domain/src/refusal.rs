@@ -44,8 +44,8 @@ rules! {
     GovernanceState = "governance-state",
     /// An initial approver's signature is missing or wrong.
     GovernanceSignature = "governance-signature",
-    /// The resumption certificate doesn't let the log continue from here.
-    LogResumption = "log-resumption",
+    /// The rollback certificate doesn't let the log continue from here.
+    LogRollback = "log-rollback",
     /// The command would record more than fits into an entry.
     EntrySize = "entry-size",
     /// The person is unknown or lacks the role.

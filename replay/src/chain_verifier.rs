@@ -7,7 +7,7 @@ use crate::{
     prepared::Prepared,
 };
 use serde::Serialize;
-use strongroom_domain::governance::{LogResumed, Resumption};
+use strongroom_domain::governance::{LogRolledBack, Rollback};
 use strongroom_eventlog::{ChainError, Digest, Frontier, HashChain, Head, TreeHead};
 
 /// What the auditor knows about a log from elsewhere.
@@ -29,17 +29,17 @@ pub struct LogSummary {
     pub tree: TreeHead,
     /// The log's name in checkpoints. `None` if entry 1 is not a genesis entry.
     pub origin: Option<String>,
-    /// The log's resumptions, in order.
-    pub resumed: Vec<Resumed>,
+    /// The log's rollbacks, in order.
+    pub rolled_back: Vec<RolledBack>,
 }
 
 /// Where the log continued from an earlier entry, because all copies of the later ones were lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Resumed {
+pub struct RolledBack {
     /// The position of the entry with the certificate.
     pub position: u64,
     #[serde(flatten)]
-    pub resumption: Resumption,
+    pub rollback: Rollback,
 }
 
 /// Verifies the chain and tree of a log.
@@ -158,23 +158,23 @@ impl ChainVerifier {
         Err(Finding::from_fault(Fault::BadCheckpoint, message))
     }
 
-    /// Refuses a checkpoint from before or after another resumption of the log. It has another root because a quorum gave
+    /// Refuses a checkpoint from before or after another rollback of the log. It has another root because a quorum gave
     /// up entries, which isn't evidence of a fork.
     fn require_same_history(&self, origin: Origin) -> Result<(), Finding> {
-        let own_resumption = self.name.origin().map_or(0, |own| own.resumption);
-        let resumed = self.name.resumed();
-        let later_resumption =
-            resumed.iter().find(|(_, event)| event.resumption.number > origin.resumption);
-        let message = if let Some((position, LogResumed { resumption, .. })) = later_resumption {
+        let own_rollback = self.name.origin().map_or(0, |own| own.rollback);
+        let rolled_back = self.name.rolled_back();
+        let later_rollback =
+            rolled_back.iter().find(|(_, event)| event.rollback.number > origin.rollback);
+        let message = if let Some((position, LogRolledBack { rollback, .. })) = later_rollback {
             format!(
-                "the checkpoint belongs to {origin}, before resumption {} in entry {position}, which \
+                "the checkpoint belongs to {origin}, before rollback {} in entry {position}, which \
                  gave up the entries after {}: use a newer checkpoint",
-                resumption.number, resumption.from.position
+                rollback.number, rollback.from.position
             )
-        } else if own_resumption < origin.resumption {
+        } else if own_rollback < origin.rollback {
             let last = self.head().position;
             format!(
-                "the checkpoint belongs to {origin}, but this log has no such resumption up to entry \
+                "the checkpoint belongs to {origin}, but this log has no such rollback up to entry \
                  {last}: the log may be the history that was given up"
             )
         } else {
@@ -197,7 +197,7 @@ impl ChainVerifier {
         if let Some(seen) = self.expected.seen.filter(|seen| seen.tree.size > entries) {
             // A quorum gave up entries that the checkpoint still has. So the checkpoint is refused as too old, and
             // the log doesn't count as truncated.
-            if self.name.origin().is_some_and(|own| own.resumption > seen.origin.resumption) {
+            if self.name.origin().is_some_and(|own| own.rollback > seen.origin.rollback) {
                 self.require_same_history(seen.origin)?;
             }
             let message = format!(
@@ -207,9 +207,9 @@ impl ChainVerifier {
             );
             return Err(Finding::at(Fault::Truncated, entries, message));
         }
-        let resumed = self.name.resumed().iter().map(|(position, event)| Resumed {
+        let rolled_back = self.name.rolled_back().iter().map(|(position, event)| RolledBack {
             position: *position,
-            resumption: event.resumption.clone(),
+            rollback: event.rollback.clone(),
         });
         Ok(LogSummary {
             entries,
@@ -217,7 +217,7 @@ impl ChainVerifier {
             genesis: self.genesis,
             tree: self.tree(),
             origin: self.name.origin().map(|origin| origin.to_string()),
-            resumed: resumed.collect(),
+            rolled_back: rolled_back.collect(),
         })
     }
 }

@@ -52,7 +52,7 @@ mod witness;
 mod witnessed;
 
 pub use books::{Books, Totals, ledger_account};
-pub use chain_verifier::{Expected, LogSummary, Resumed};
+pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]
 pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, enclaves};
 pub use export::{ExportOptions, export_file, export_folder};

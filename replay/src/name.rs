@@ -1,4 +1,4 @@
-//! The log's name in checkpoints (its *origin*), from its governance configuration and resumptions. Each resumption gives
+//! The log's name in checkpoints (its *origin*), from its governance configuration and rollbacks. Each rollback gives
 //! the log a new name, because a witness never cosigns two histories under the same one. New keys give
 //! it one too, so that each name has only one pair of keys.
 
@@ -7,25 +7,25 @@ use serde::Deserialize;
 use std::fmt;
 use strongroom_domain::{
     LogId,
-    governance::{LogResumed, PeopleChange, PeopleChanged},
+    governance::{LogRolledBack, PeopleChange, PeopleChanged},
 };
 use strongroom_eventlog::{Payload, TreeHead, export::RawEntry};
 
-/// `strongroom/<log>`, and after a resumption or new keys `strongroom/<log>/<n>`.
+/// `strongroom/<log>`, and after a rollback or new keys `strongroom/<log>/<n>`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Origin {
     pub log: LogId,
-    /// The number that the last resumption or change of keys gave it. 0 if there was none.
-    pub resumption: u32,
+    /// The number that the last rollback or change of keys gave it. 0 if there was none.
+    pub rollback: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{0}` is not a log's name: expected strongroom/<log> or strongroom/<log>/<resumption>")]
+#[error("`{0}` is not a log's name: expected strongroom/<log> or strongroom/<log>/<rollback>")]
 pub struct OriginError(String);
 
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.resumption {
+        match self.rollback {
             0 => write!(f, "strongroom/{}", self.log),
             number => write!(f, "strongroom/{}/{number}", self.log),
         }
@@ -39,7 +39,7 @@ impl std::str::FromStr for Origin {
         let read = || {
             let rest = text.strip_prefix("strongroom/")?;
             let (log, number) = rest.split_once('/').unwrap_or((rest, "0"));
-            let origin = Self { log: log.parse().ok()?, resumption: number.parse().ok()? };
+            let origin = Self { log: log.parse().ok()?, rollback: number.parse().ok()? };
             (origin.to_string() == text).then_some(origin)
         };
         read().ok_or_else(|| OriginError(text.to_owned()))
@@ -56,7 +56,7 @@ pub struct Witnessed {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NameChange {
     Initialized(LogId),
-    Resumed(Box<LogResumed>),
+    RolledBack(Box<LogRolledBack>),
     NewKeys,
 }
 
@@ -71,7 +71,7 @@ struct GovernanceFields {
     log: LogId,
 }
 
-/// Returns what an entry says about the log's name: only the genesis entry, a resumption and new keys say something.
+/// Returns what an entry says about the log's name: only the genesis entry, a rollback and new keys say something.
 pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
     let is_governance_event = |element: &&&[u8]| element.starts_with(b"[\"governance\",");
     let event = StoredEvent::read(payload.elements().iter().find(is_governance_event)?)?;
@@ -80,9 +80,9 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
             let initialized: InitializedFields = serde_json::from_str(event.fields).ok()?;
             Some(NameChange::Initialized(initialized.governance.log))
         }
-        "governance.log-resumed" => serde_json::from_str(event.fields)
+        "governance.log-rolled-back" => serde_json::from_str(event.fields)
             .ok()
-            .map(|resumed| NameChange::Resumed(Box::new(resumed))),
+            .map(|rolled_back| NameChange::RolledBack(Box::new(rolled_back))),
         "governance.people-changed" => {
             let changed: PeopleChanged = serde_json::from_str(event.fields).ok()?;
             matches!(changed.change, PeopleChange::ChangeLogKeys { .. })
@@ -96,11 +96,11 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct LogName {
     log: Option<LogId>,
-    /// See [`Origin::resumption`].
+    /// See [`Origin::rollback`].
     number: u32,
     /// The number that the last change of keys gave the log. 0 if there was none.
     keys_since: u32,
-    resumed: Vec<(u64, LogResumed)>,
+    rolled_back: Vec<(u64, LogRolledBack)>,
 }
 
 impl LogName {
@@ -110,9 +110,9 @@ impl LogName {
             NameChange::Initialized(log) if position == 1 => self.log = Some(*log),
             // Only entry 1 can name the log.
             NameChange::Initialized(_) => {}
-            NameChange::Resumed(resumed) => {
-                self.number = resumed.resumption.number;
-                self.resumed.push((position, (**resumed).clone()));
+            NameChange::RolledBack(rolled_back) => {
+                self.number = rolled_back.rollback.number;
+                self.rolled_back.push((position, (**rolled_back).clone()));
             }
             NameChange::NewKeys => {
                 self.number = self.number.saturating_add(1);
@@ -131,16 +131,16 @@ impl LogName {
 
     /// `None` if entry 1 is not a genesis entry.
     pub(crate) fn origin(&self) -> Option<Origin> {
-        Some(Origin { log: self.log?, resumption: self.number })
+        Some(Origin { log: self.log?, rollback: self.number })
     }
 
     /// Whether a quorum has replaced the keys that signed checkpoints under this name.
     pub(crate) const fn has_replaced_keys_of(&self, origin: Origin) -> bool {
-        origin.resumption < self.keys_since
+        origin.rollback < self.keys_since
     }
 
-    /// All resumptions with their positions, in order.
-    pub(crate) fn resumed(&self) -> &[(u64, LogResumed)] {
-        &self.resumed
+    /// All rollbacks with their positions, in order.
+    pub(crate) fn rolled_back(&self) -> &[(u64, LogRolledBack)] {
+        &self.rolled_back
     }
 }

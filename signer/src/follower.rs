@@ -13,7 +13,7 @@ use strongroom_domain::{
     ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, SignerId, State,
     Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{VerifiedState, Violation},
-    governance::{GovernanceEvent, LogResumed, PeopleChange},
+    governance::{GovernanceEvent, LogRolledBack, PeopleChange},
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
@@ -31,7 +31,7 @@ use crate::{
     coverage::WitnessProgress,
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
-    pinned::{check_genesis, check_resumption},
+    pinned::{check_genesis, check_rollback},
     roots::Roots,
 };
 
@@ -68,8 +68,8 @@ pub struct JournalState {
     pub acknowledged: Head,
     /// The tree that this signer cosigned last, as a witness.
     pub cosigned: Option<TreeHead>,
-    /// The entry that must follow where the log was resumed.
-    pub resumed: Option<LogResumed>,
+    /// The entry that must follow where the log was rolled back.
+    pub rolled_back: Option<LogRolledBack>,
     /// When entries arrived at this signer.
     pub arrivals: KnownArrivals,
 }
@@ -91,8 +91,8 @@ pub struct Follower {
     roots: Roots,
     /// The newest cosignature of each witness.
     coverage: WitnessProgress,
-    /// The resumption that this signer's operator accepted.
-    resumed: Option<LogResumed>,
+    /// The rollback that this signer's operator accepted.
+    rolled_back: Option<LogRolledBack>,
     pinned: TrustAnchor,
     unwritten_bytes: usize,
     /// Why this signer doesn't follow the log any more.
@@ -137,7 +137,7 @@ impl Follower {
         now: Timestamp,
         mut replayed: ReplayedState,
     ) -> Result<Self, FollowError> {
-        let JournalState { acknowledged, cosigned, resumed, arrivals } = journal;
+        let JournalState { acknowledged, cosigned, rolled_back, arrivals } = journal;
         // Waiting times can count from an entry's arrival. The journal's times are loaded first, because
         // otherwise each entry of the copy would seem to arrive now, and they would begin again.
         replayed.arrivals = replayed.arrivals.recall(arrivals);
@@ -156,7 +156,7 @@ impl Follower {
                 }
                 let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
                 check_genesis(&recorded, &pinned).map_err(|refusal| refusal.to_string())?;
-                check_resumption(&recorded, resumed.as_ref())
+                check_rollback(&recorded, rolled_back.as_ref())
                     .map_err(|refusal| refusal.to_string())?;
                 // The addresses and transactions up to the acknowledged entry were checked earlier.
                 let is_new = entry.position > acknowledged.position;
@@ -192,7 +192,7 @@ impl Follower {
             snapshot_end: snapshot_head.position,
             roots,
             coverage: WitnessProgress::default(),
-            resumed,
+            rolled_back,
             pinned,
             unwritten_bytes: 0,
             halted: None,
@@ -235,7 +235,7 @@ impl Follower {
         let Ok(audited) = self.audited() else { return false };
         signed.head == self.head()
             && audited.state().governance.in_force().is_ok_and(|governance| {
-                signed.name_number == governance.resumptions && signed.counts_for(governance)
+                signed.name_number == governance.rollbacks && signed.counts_for(governance)
             })
     }
 
@@ -294,7 +294,7 @@ impl Follower {
             return Err(Refusal::new(ErrorCode::SignerClock, reason).into());
         }
         check_genesis(&recorded, &self.pinned)?;
-        check_resumption(&recorded, self.resumed.as_ref())?;
+        check_rollback(&recorded, self.rolled_back.as_ref())?;
         // Last, because this adds the entry to the copy.
         match self.copy.verify(entry, payload) {
             Ok(_) => Ok(recorded),
@@ -342,9 +342,11 @@ impl Follower {
         &self.roots
     }
 
-    /// Returns whether the next entry must be the resumption that this signer's operator accepted.
-    pub fn awaits_resumption(&self) -> bool {
-        self.resumed.as_ref().is_some_and(|resumed| resumed.resumption.from == self.head())
+    /// Returns whether the next entry must be the rollback that this signer's operator accepted.
+    pub fn awaits_rollback(&self) -> bool {
+        self.rolled_back
+            .as_ref()
+            .is_some_and(|rolled_back| rolled_back.rollback.from == self.head())
     }
 
     /// The entries that each order relies on.
@@ -524,7 +526,7 @@ fn changes_witnesses(event: &Event) -> bool {
         GovernanceEvent::Initialized(_)
         | GovernanceEvent::PolicyChanged(_)
         | GovernanceEvent::PolicyTightened(_)
-        | GovernanceEvent::LogResumed(_) => false,
+        | GovernanceEvent::LogRolledBack(_) => false,
     }
 }
 

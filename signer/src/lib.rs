@@ -64,7 +64,7 @@ pub mod offline;
 pub mod order;
 pub mod own_address;
 pub mod pinned;
-pub mod resumption;
+pub mod rollback;
 pub mod roots;
 pub mod sealing;
 pub mod shares;

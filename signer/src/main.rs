@@ -13,14 +13,14 @@ use std::{
 
 use clap::{Args, Parser, Subcommand};
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, PersonId, governance::LogResumed};
+use strongroom_domain::{Digest, PersonId, governance::LogRolledBack};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     Failure,
     consumption::Consumptions,
     order::{Signer, SignerParts},
-    resumption,
+    rollback,
     transport::{Limits, PinnedServers, Server},
     visit::seed::SeedSource,
 };
@@ -50,7 +50,7 @@ enum Command {
     Serve(SignerConfigFile),
     /// Continue from an earlier entry of the log, after a quorum has signed a certificate for it.
     /// Stop the signer first
-    Resume(Resume),
+    Rollback(Rollback),
     /// Show how far the log was verified and cosigned. Stop the signer first
     Status(SignerFolder),
     /// Show a wallet's address, derived from this signer's own key. Warns if the log has another
@@ -78,7 +78,7 @@ enum Command {
 }
 
 #[derive(Args)]
-struct Resume {
+struct Rollback {
     #[command(flatten)]
     folder: SignerFolder,
     /// The certificate (JSON). Compare it with the people who signed it, not through the server
@@ -121,7 +121,7 @@ fn main() -> ExitCode {
         Command::Init(arguments) => init(&arguments),
         Command::Pin(arguments) => console::setup::pin(&arguments),
         Command::Serve(file) => serve(&file),
-        Command::Resume(arguments) => resume(&arguments),
+        Command::Rollback(arguments) => roll_back(&arguments),
         Command::Status(folder) => status(&folder),
         Command::Address(arguments) => console::address::address(arguments),
         Command::Backup(arguments) => console::backup::backup(&arguments),
@@ -168,16 +168,15 @@ fn pinned_genesis(data: &Path) -> Result<Digest, Failure> {
     Ok(text.trim_end().parse()?)
 }
 
-fn resume(arguments: &Resume) -> Result<(), Failure> {
+fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
     let path = &arguments.certificate;
     let bytes = console::read_file(path)?;
-    let certificate: LogResumed = serde_json::from_slice(&bytes).map_err(|error| {
-        format!("{}: not a certificate of a resumption: {error}", path.display())
-    })?;
+    let certificate: LogRolledBack = serde_json::from_slice(&bytes)
+        .map_err(|error| format!("{}: not a certificate of a rollback: {error}", path.display()))?;
     let data = arguments.folder.enter_as_owner()?;
     let genesis = pinned_genesis(&data)?;
-    let cut = resumption::resume(&data, genesis, &certificate)?;
-    let from = certificate.resumption.from.position;
+    let cut = rollback::roll_back(&data, genesis, &certificate)?;
+    let from = certificate.rollback.from.position;
     writeln!(
         stdout(),
         "the log continues from entry {from}; {cut} bytes of the copy were removed"

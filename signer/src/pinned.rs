@@ -3,7 +3,7 @@
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
-    governance::{Enrolment, GovernanceEvent, LogResumed, SignerChange},
+    governance::{Enrolment, GovernanceEvent, LogRolledBack, SignerChange},
 };
 
 /// What a signer compares the log with.
@@ -65,22 +65,23 @@ fn check_own_keys(enrolment: &Enrolment, pinned: &TrustAnchor) -> Result<(), Ref
     Err(Refusal::new(ErrorCode::SignerGenesis, reason))
 }
 
-/// Checks that the entry after a resumption's last common entry is the resumption that this
+/// Checks that the entry after a rollback's last common entry is the rollback that this
 /// signer's operator accepted.
-pub(crate) fn check_resumption(
+pub(crate) fn check_rollback(
     recorded: &RecordedEntry,
-    resumed: Option<&LogResumed>,
+    rolled_back: Option<&LogRolledBack>,
 ) -> Result<(), Refusal> {
-    let Some(certificate) = resumed else { return Ok(()) };
-    if Some(recorded.head.position) != certificate.resumption.from.position.next() {
+    let Some(certificate) = rolled_back else { return Ok(()) };
+    if Some(recorded.head.position) != certificate.rollback.from.position.next() {
         return Ok(());
     }
-    if matches!(&recorded.command, Command::ResumeLog(resumed) if resumed == certificate) {
+    if matches!(&recorded.command, Command::RollBackLog(rolled_back) if rolled_back == certificate)
+    {
         return Ok(());
     }
     let reason = format!(
-        "entry {} must be the resumption that this signer's operator accepted",
+        "entry {} must be the rollback that this signer's operator accepted",
         recorded.head.position
     );
-    Err(Refusal::new(ErrorCode::LogResumption, reason))
+    Err(Refusal::new(ErrorCode::LogRollback, reason))
 }

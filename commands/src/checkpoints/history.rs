@@ -25,7 +25,7 @@ pub(super) struct History(VecDeque<Arc<CosignedCheckpoint>>);
 impl History {
     /// Adds a checkpoint unless it is too near the last one.
     pub(super) fn note(&mut self, next: &Arc<CosignedCheckpoint>) {
-        // A resumed log has another origin, and begins a new history.
+        // A rolled-back log has another origin, and begins a new history.
         if self.0.back().is_some_and(|last| last.origin != next.origin) {
             self.0.clear();
         }
@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(sizes(&history, 0), [1, 3, 12]);
         assert_eq!(sizes(&history, 3), [12]);
         history.note(&cosigned_checkpoint("b", 4, 100));
-        assert_eq!(sizes(&history, 0), [4], "a resumed log begins a new history");
+        assert_eq!(sizes(&history, 0), [4], "a rolled-back log begins a new history");
     }
 
     #[test]

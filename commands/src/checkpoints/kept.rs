@@ -18,15 +18,15 @@ pub enum LogRollbackError {
         "this log ends at entry {end}, but its witnesses have cosigned {cosigned} entries: it is a \
          restored older copy, and is not served. Nothing is lost while one signer lives: get the \
          missing entries back from its copy with `strongroom-server ledger recover`. If \
-         no signer has them, the log can go on by a resumption, which the governance quorum signs"
+         no signer has them, the log can go on by a rollback, which the governance quorum signs"
     )]
     Older { end: u64, cosigned: u64 },
     #[error(
-        "this log was resumed {resumptions} times, and its witnesses have cosigned what follows \
-         resumption {cosigned}: it is a restored older copy, and is not served. Get the missing \
+        "this log was rolled back {rollbacks} times, and its witnesses have cosigned what follows \
+         rollback {cosigned}: it is a restored older copy, and is not served. Get the missing \
          entries back from a signer's copy with `strongroom-server ledger recover`"
     )]
-    BeforeResumption { resumptions: u32, cosigned: u32 },
+    BeforeRollback { rollbacks: u32, cosigned: u32 },
     #[error(
         "the first {0} entries of this log differ from those that its witnesses have cosigned: it \
          has another history, and is not served. Verify it with strongroom-replay, and restore the \
@@ -52,14 +52,14 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 }
 
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
-/// because the log was resumed, or the governance configuration names other witnesses or log keys since.
+/// because the log was rolled back, or the governance configuration names other witnesses or log keys since.
 pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
     let policy = Policy::current(bus).map_err(LogRollbackError::Damaged)?;
-    let resumptions = policy.resumptions();
-    match policy.resumptions_named_in(text) {
-        Some(number) if number < resumptions => return Ok(None),
-        Some(cosigned) if cosigned > resumptions => {
-            return Err(LogRollbackError::BeforeResumption { resumptions, cosigned });
+    let rollbacks = policy.rollbacks();
+    match policy.rollbacks_named_in(text) {
+        Some(number) if number < rollbacks => return Ok(None),
+        Some(cosigned) if cosigned > rollbacks => {
+            return Err(LogRollbackError::BeforeRollback { rollbacks, cosigned });
         }
         Some(_) | None => {}
     }

@@ -230,7 +230,7 @@ impl Shared {
     /// The number of entries that the newest checkpoint covers.
     fn covered(&self) -> u64 {
         let newest = self.board.newest();
-        // A checkpoint from before a resumption has another origin.
+        // A checkpoint from before a rollback has another origin.
         let current = newest.filter(|newest| self.origin().as_ref() == Some(&newest.origin));
         current.map_or(0, |newest| newest.head.size)
     }

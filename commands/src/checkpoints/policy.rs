@@ -10,9 +10,9 @@ use strongroom_eventlog::{
 
 pub struct Policy {
     origin: String,
-    /// The log's name before it was resumed for the first time.
+    /// The log's name before it was rolled back for the first time.
     first_origin: String,
-    resumptions: u32,
+    rollbacks: u32,
     /// The number of cosignatures that every checkpoint needs.
     needed: usize,
     log: LogVerifier,
@@ -29,7 +29,7 @@ impl Policy {
         Ok(Self {
             origin: governance.origin(),
             first_origin: format!("strongroom/{}", governance.log),
-            resumptions: governance.resumptions,
+            rollbacks: governance.rollbacks,
             needed: governance.receipt_cosignatures(),
             log,
             witnesses,
@@ -76,13 +76,13 @@ impl Policy {
         })
     }
 
-    pub(super) const fn resumptions(&self) -> u32 {
-        self.resumptions
+    pub(super) const fn rollbacks(&self) -> u32 {
+        self.rollbacks
     }
 
-    /// How often the log had been resumed when this checkpoint was made, as its origin says. `None`
+    /// How often the log had been rolled back when this checkpoint was made, as its origin says. `None`
     /// if the checkpoint is another log's.
-    pub(super) fn resumptions_named_in(&self, text: &str) -> Option<u32> {
+    pub(super) fn rollbacks_named_in(&self, text: &str) -> Option<u32> {
         let note: Note = text.parse().ok()?;
         let checkpoint: Checkpoint = note.text().parse().ok()?;
         match checkpoint.origin().strip_prefix(&self.first_origin)? {

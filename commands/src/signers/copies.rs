@@ -36,7 +36,7 @@ pub(super) fn sign_head(
 ) -> Result<SignedHead, String> {
     let (log, name_number, log_key) = bus.read(|state| {
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
-        Ok::<_, String>((governance.log, governance.resumptions, governance.log_key.clone()))
+        Ok::<_, String>((governance.log, governance.rollbacks, governance.log_key.clone()))
     })?;
     let signature = head_signer.sign_head(&log_key, &statement::head(log, name_number, head))?;
     Ok(SignedHead { name_number, head, signature })

@@ -122,8 +122,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
     match command {
         C::Initialize(initialized) => initialize_log(state, initialized),
         // The certificate must directly follow the entry from which the quorum lets the log go on.
-        C::ResumeLog(certificate) => {
-            state.decide_governance(governance::Command::Resume { certificate, head: state.head })
+        C::RollBackLog(certificate) => {
+            state.decide_governance(governance::Command::RollBack { certificate, head: state.head })
         }
         C::Propose { proposal, subject, maker, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker, expires_at };

@@ -51,7 +51,7 @@ pub enum PeopleChange {
     ChangePrograms {
         programs: BTreeMap<Digest, Label>,
     },
-    /// Replaces both keys that sign checkpoints. The log gets its next name, as after a resumption, so
+    /// Replaces both keys that sign checkpoints. The log gets its next name, as after a rollback, so
     /// that each name has only one pair of keys.
     ChangeLogKeys {
         log_key: Bytes,
@@ -209,8 +209,8 @@ impl ActiveGovernance {
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
             return Err(refusal("one of these keys is already in force: both must be new"));
         }
-        let number = self.resumptions.checked_add(1);
-        self.resumptions = number.ok_or_else(|| refusal("the log has used its last name"))?;
+        let number = self.rollbacks.checked_add(1);
+        self.rollbacks = number.ok_or_else(|| refusal("the log has used its last name"))?;
         self.log_key = ed25519.clone();
         self.log_key_ml_dsa_44 = ml_dsa_44.clone();
         Ok(())

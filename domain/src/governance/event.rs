@@ -1,7 +1,7 @@
 //! The events of the governance configuration. Each names the proposal or the people that allowed it.
 
 use super::{
-    GenesisSignature, GovernanceConfig, PeopleChange, Resumption, ResumptionSignature, SignerChange,
+    GenesisSignature, GovernanceConfig, PeopleChange, Rollback, RollbackSignature, SignerChange,
 };
 use crate::{PersonId, ProposalId, event::events, policy::Policy};
 
@@ -43,11 +43,11 @@ events! {
 
     /// A quorum let the log continue from an earlier entry, because later ones were lost.
     ///
-    /// The resumption certificate. `strongroom-signer resume` reads it as JSON, and the log continues
+    /// The rollback certificate. `strongroom-signer rollback` reads it as JSON, and the log continues
     /// with an event that contains the same bytes.
-    pub struct LogResumed = "governance.log-resumed" {
-        pub resumption: Resumption,
+    pub struct LogRolledBack = "governance.log-rolled-back" {
+        pub rollback: Rollback,
         /// From people who approve policies, as many as a policy needs.
-        pub signatures: Vec<ResumptionSignature>,
+        pub signatures: Vec<RollbackSignature>,
     }
 }

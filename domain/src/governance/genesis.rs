@@ -117,7 +117,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             policy: governance.policy.clone(),
             destinations_since: since,
             witnessing: governance.witnessing.clone(),
-            resumptions: 0,
+            rollbacks: 0,
         }
     }
 }

@@ -9,8 +9,8 @@ mod genesis;
 mod machine;
 mod person;
 mod quorums;
-mod resumption;
 mod rights;
+mod rollback;
 mod signers;
 mod witnessing;
 
@@ -23,7 +23,7 @@ pub use genesis::{GenesisSignature, GovernanceConfig};
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
 pub use quorums::GovernanceQuorums;
-pub use resumption::{Resumption, ResumptionSignature};
+pub use rollback::{Rollback, RollbackSignature};
 pub use signers::{Enrolment, SignerChange, SignerConnectivity};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
@@ -65,8 +65,8 @@ pub struct ActiveGovernance {
     /// they needn't cool off.
     pub destinations_since: AllowlistDates,
     pub witnessing: Witnessing,
-    /// The number in the log's name. Each resumption raises it, and so does each change of the log's keys.
-    pub resumptions: u32,
+    /// The number in the log's name. Each rollback raises it, and so does each change of the log's keys.
+    pub rollbacks: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,8 +79,8 @@ pub enum Command {
     ChangePeople(PeopleChanged),
     ChangeSigners(SignersChanged),
     /// Continues from the log's last entry after later entries were lost.
-    Resume {
-        certificate: LogResumed,
+    RollBack {
+        certificate: LogRolledBack,
         /// The log's last entry.
         head: Head,
     },
@@ -117,9 +117,9 @@ impl ActiveGovernance {
     }
 
     /// The origin of the log's checkpoints (C2SP tlog-checkpoint): `strongroom/<log>`, and after
-    /// a resumption or new keys `strongroom/<log>/<n>`, so that two histories never share a name.
+    /// a rollback or new keys `strongroom/<log>/<n>`, so that two histories never share a name.
     pub fn origin(&self) -> String {
-        origin(self.log, self.resumptions)
+        origin(self.log, self.rollbacks)
     }
 
     /// The name under which a signer cosigns: `strongroom/<log>/signer/<signer>`.
@@ -179,8 +179,8 @@ fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::GovernanceInvalid.refuse(reason)
 }
 
-fn origin(log: LogId, resumptions: u32) -> String {
-    match resumptions {
+fn origin(log: LogId, rollbacks: u32) -> String {
+    match rollbacks {
         0 => format!("strongroom/{log}"),
         number => format!("strongroom/{log}/{number}"),
     }
@@ -218,7 +218,7 @@ impl Aggregate for Governance {
                 governance.after_signers(&changed.change)?;
                 Ok(vec![changed.into()])
             }
-            (Some(governance), Command::Resume { certificate, head }) => {
+            (Some(governance), Command::RollBack { certificate, head }) => {
                 certificate.check(governance, head)?;
                 Ok(vec![certificate.into()])
             }
@@ -239,8 +239,8 @@ impl Aggregate for Governance {
             (governance @ None, GovernanceEvent::Initialized(initialized)) => {
                 *governance = Some(initialized.governance.as_ref().into());
             }
-            (Some(governance), GovernanceEvent::LogResumed(resumed)) => {
-                governance.resumptions = resumed.resumption.number;
+            (Some(governance), GovernanceEvent::LogRolledBack(rolled_back)) => {
+                governance.rollbacks = rolled_back.rollback.number;
             }
             (Some(governance), GovernanceEvent::PolicyChanged(changed)) => {
                 governance.put_in_force(&changed.policy, time);

@@ -158,15 +158,15 @@ fn head(position: u64) -> Head {
     Head { position: Position::new(position).expect("a position"), leaf: Digest([7; 32]) }
 }
 
-fn certificate(number: u32, head: Head) -> LogResumed {
+fn certificate(number: u32, head: Head) -> LogRolledBack {
     let log = LogId(Uuid::from_u128(3));
     let from = head;
     let abandoned = Head { position: Position::LAST, leaf: Digest([5; 32]) };
-    LogResumed { resumption: Resumption { log, number, abandoned, from }, signatures: Vec::new() }
+    LogRolledBack { rollback: Rollback { log, number, abandoned, from }, signatures: Vec::new() }
 }
 
 #[test]
-fn a_resumption_gives_the_log_another_origin() {
+fn a_rollback_gives_the_log_another_origin() {
     let head = head(7);
     let governance = given::<Governance>([initialized().into(), certificate(1, head).into()]);
     let standing = governance.is().in_force().expect("an initialized governance configuration");
@@ -180,13 +180,13 @@ fn a_resumption_gives_the_log_another_origin() {
 }
 
 #[test]
-fn a_resumption_names_the_logs_last_entry_and_is_signed() {
+fn a_rollback_names_the_logs_last_entry_and_is_signed() {
     let head = head(7);
-    let resume = |certificate, head| Command::Resume { certificate, head };
+    let roll_back = |certificate, head| Command::RollBack { certificate, head };
     let refused = |certificate, head| {
         given::<Governance>([initialized().into()])
-            .when(resume(certificate, head))
-            .then_refused(ErrorCode::LogResumption);
+            .when(roll_back(certificate, head))
+            .then_refused(ErrorCode::LogRollback);
     };
     refused(certificate(1, head), head);
     refused(certificate(0, head), head);
@@ -194,9 +194,9 @@ fn a_resumption_names_the_logs_last_entry_and_is_signed() {
     refused(certificate(1, head), self::head(8));
     refused(certificate(1, head), Head { leaf: Digest([8; 32]), ..head });
     let mut pointless = certificate(1, head);
-    pointless.resumption.abandoned = head;
+    pointless.rollback.abandoned = head;
     refused(pointless, head);
     given::<Governance>([])
-        .when(resume(certificate(1, head), head))
+        .when(roll_back(certificate(1, head), head))
         .then_refused(ErrorCode::GovernanceState);
 }

@@ -96,7 +96,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
             compliance: None,
         },
         witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
-        resumptions: 0,
+        rollbacks: 0,
     };
     let place = ProposalContext {
         log: in_force.log,

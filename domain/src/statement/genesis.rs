@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Digest, PersonId,
-    governance::{ActiveGovernance, Enrolment, GovernanceConfig, Resumption, SignerConnectivity},
+    governance::{ActiveGovernance, Enrolment, GovernanceConfig, Rollback, SignerConnectivity},
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
@@ -56,14 +56,14 @@ fn describe_signer(signer: &Enrolment) -> Message {
 
 /// What each approver of the governance quorum signs, so that the log may go on from an earlier
 /// entry.
-pub fn resumption(resumption: &Resumption, approver: PersonId) -> String {
-    let Resumption { log, number, abandoned, from } = resumption;
-    Message::titled("Strongroom resumption statement, version 1")
+pub fn rollback(rollback: &Rollback, approver: PersonId) -> String {
+    let Rollback { log, number, abandoned, from } = rollback;
+    Message::titled("Strongroom rollback statement, version 1")
         .line(phrase!("I, approver {},", approver))
         .line("AGREE that this log goes on from an earlier entry, and that all entries behind it are given up.")
         .line("")
         .field("Log:", log)
-        .field("Resumption:", phrase!("number {}", number))
+        .field("Rollback:", phrase!("number {}", number))
         .field("Given up:", phrase!("up to entry {} with hash {}", abandoned.position, abandoned.leaf))
         .field("Goes on from:", phrase!("entry {} with hash {}", from.position, from.leaf))
         .to_string()

@@ -15,7 +15,7 @@ pub use approval::{approval, question};
 pub use facts::{
     clearance, client_status, evidence, list_read, observation, ownership, personal_data, price,
 };
-pub use genesis::{genesis, resumption};
+pub use genesis::{genesis, rollback};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{

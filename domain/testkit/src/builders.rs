@@ -7,7 +7,7 @@ use crate::names::{evidence, key_of, public, sign};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
     PersonId, ProposalId, SignerId, Spends, State, Timestamp, TransferId, WalletId,
-    governance::{LogResumed, Resumption, ResumptionSignature},
+    governance::{LogRolledBack, Rollback, RollbackSignature},
     key::{Confirmed, Proven},
     proposal_context,
     signer::{ProgramReport, SignerBuild},
@@ -43,13 +43,13 @@ pub fn vote(state: &State, proposal: ProposalId, who: PersonId, answer: Answer) 
 }
 
 /// A certificate for a rollback of the log, signed by these approvers.
-pub fn rollback_certificate(resumption: Resumption, who: &[PersonId]) -> LogResumed {
+pub fn rollback_certificate(rollback: Rollback, who: &[PersonId]) -> LogRolledBack {
     let signature = |person: &PersonId| {
         let key = key_of(person.0);
-        let text = statement::resumption(&resumption, *person);
-        ResumptionSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+        let text = statement::rollback(&rollback, *person);
+        RollbackSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
     };
-    LogResumed { signatures: who.iter().map(signature).collect(), resumption }
+    LogRolledBack { signatures: who.iter().map(signature).collect(), rollback }
 }
 
 /// A simulated signer's confirmation of the result of a key ceremony.

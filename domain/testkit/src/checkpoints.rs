@@ -78,7 +78,7 @@ pub fn externally_cosigned(
     witnesses: impl IntoIterator<Item = (usize, Timestamp)>,
 ) -> Note {
     let governance = state.governance.in_force().unwrap();
-    let log = log_keys(governance.log, governance.resumptions);
+    let log = log_keys(governance.log, governance.rollbacks);
     let with_key = |(index, at): (usize, Timestamp)| {
         let witness = &governance.witnessing.outside[index];
         (external_witness_key(&witness.name, witness.algorithm), at)

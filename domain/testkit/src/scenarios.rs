@@ -8,7 +8,7 @@ use strongroom_domain::{
     Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, PersonId,
     Position, ProposalId, Refusal, WalletId,
     deposit::DepositSeen,
-    governance::{GovernanceConfig, LogResumed, Resumption},
+    governance::{GovernanceConfig, LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
     policy::{Approvals, FeeCap, Policy, RuleEffect},
     wallet::Tier,
@@ -21,13 +21,13 @@ impl TestLedger {
     }
 
     /// A certificate to go on from the last entry, signed by `who`.
-    pub fn certificate(&self, number: u32, who: &[PersonId]) -> LogResumed {
+    pub fn certificate(&self, number: u32, who: &[PersonId]) -> LogRolledBack {
         let from = self.state.head;
         let abandoned = Head {
             position: Position::new(from.position.get() + 9).unwrap(),
             leaf: Digest([9; 32]),
         };
-        builders::rollback_certificate(Resumption { log: LOG, number, abandoned, from }, who)
+        builders::rollback_certificate(Rollback { log: LOG, number, abandoned, from }, who)
     }
 
     /// Two keys, with wallets, accounts and addresses, but no money.

@@ -21,7 +21,7 @@ fn history() -> &'static [RecordedEntry] {
         crate::policy::enact(&mut ledger, proposal, |_| ());
         bookings::allow(&mut ledger, "board");
         bookings::carry_out(&mut ledger, &bookings::sale("trades", 1_000));
-        ledger.execute(Command::ResumeLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
+        ledger.execute(Command::RollBackLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
             ledger.start_signing(n, wallet, 500_000);
             ledger.execute(signed(n, 1)).unwrap();
@@ -137,7 +137,7 @@ fn what_people_and_signers_decide_cannot_be_altered() {
         matches!(
             command,
             Command::Initialize(_)
-                | Command::ResumeLog(_)
+                | Command::RollBackLog(_)
                 | Command::Propose { .. }
                 | Command::EnactPolicy { .. }
                 | Command::RequestKey { .. }

@@ -144,9 +144,9 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let mut failing = crate::ceremony::approved();
     let reason = "a signer is gone".to_owned();
     put(&mut failing, Command::FailCeremony { key: FROST_KEY, reason });
-    let mut resumed = TestLedger::initialized();
-    let certificate = resumed.certificate(1, &[ANN, BEN]);
-    put(&mut resumed, Command::ResumeLog(certificate));
+    let mut rolled_back = TestLedger::initialized();
+    let certificate = rolled_back.certificate(1, &[ANN, BEN]);
+    put(&mut rolled_back, Command::RollBackLog(certificate));
     let mut failed = TestLedger::funded();
     failed.start_signing(1, ETH_WALLET, 1_000);
     put(&mut failed, signed(1, 1));
@@ -184,7 +184,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     ];
     let mut histories: Vec<_> = ledgers.into_iter().map(|ledger| ledger.history).collect();
     histories.push(crate::stuck::history());
-    histories.extend([ledger.history, failing.history, resumed.history]);
+    histories.extend([ledger.history, failing.history, rolled_back.history]);
     histories
 }
 

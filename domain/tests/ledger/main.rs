@@ -47,7 +47,7 @@ mod programs;
 mod properties;
 mod reorgs;
 mod reserves;
-mod resumption;
+mod rollback;
 mod rotation;
 mod rules;
 mod signer_programs;

@@ -16,7 +16,7 @@ use strongroom_domain::{
     approval_key::ApprovalKey,
     freeze::{self, FreezeScope},
     governance::{
-        GovernanceConfig, GovernanceQuorums, PeopleChange, Person, Resumption, Role, ServiceAccount,
+        GovernanceConfig, GovernanceQuorums, PeopleChange, Person, Role, Rollback, ServiceAccount,
     },
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, FeeCap, Policy, PolicyRule, RuleEffect, Scope, Visits},
@@ -300,14 +300,13 @@ fn no_two_governance_configs_read_alike() {
 }
 
 #[test]
-fn the_statement_for_a_resumption_says_what_is_given_up() {
+fn the_statement_for_a_rollback_says_what_is_given_up() {
     let head = |position, byte| {
         let position = Position::new(position).unwrap();
         Head { position, leaf: Digest([byte; 32]) }
     };
-    let resumption =
-        Resumption { log: LOG, number: 1, abandoned: head(120, 2), from: head(100, 1) };
-    same_text("resumption.v1.txt", &statement::resumption(&resumption, ANN));
+    let rollback = Rollback { log: LOG, number: 1, abandoned: head(120, 2), from: head(100, 1) };
+    same_text("rollback.v1.txt", &statement::rollback(&rollback, ANN));
 }
 
 #[test]

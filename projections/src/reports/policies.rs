@@ -43,6 +43,6 @@ pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
         }
         GovernanceEvent::PeopleChanged(_)
         | GovernanceEvent::SignersChanged(_)
-        | GovernanceEvent::LogResumed(_) => None,
+        | GovernanceEvent::LogRolledBack(_) => None,
     }
 }

@@ -4,7 +4,7 @@
 use crate::output::{Output, both_sides, print_line, warn_if_unpinned};
 use crate::pins::{PinnedLog, Pins};
 use serde_json::json;
-use strongroom_replay::{Finding, LogSummary, Resumed, Verdict, chain, verify_all};
+use strongroom_replay::{Finding, LogSummary, RolledBack, Verdict, chain, verify_all};
 
 pub(crate) fn verify(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
     let verdict = verify_all(log.place.open()?, log.pins.expected()?)?;
@@ -48,12 +48,12 @@ fn print_summary(summary: &LogSummary) {
     if let Some(origin) = &summary.origin {
         print_line(&format!("origin        {origin}"));
     }
-    for Resumed { position, resumption } in &summary.resumed {
-        let lost = &resumption.abandoned;
+    for RolledBack { position, rollback } in &summary.rolled_back {
+        let lost = &rollback.abandoned;
         print_line(&format!(
-            "resumed       number {} in entry {position}: the log continues from entry {}; the \
+            "rollback      number {} in entry {position}: the log continues from entry {}; the \
              entries up to {} with leaf {} were given up",
-            resumption.number, resumption.from.position, lost.position, lost.leaf
+            rollback.number, rollback.from.position, lost.position, lost.leaf
         ));
     }
 }

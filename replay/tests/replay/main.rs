@@ -20,7 +20,7 @@ mod postgres;
 mod proofs;
 mod python;
 mod reserves;
-mod resuming;
+mod rollbacks;
 mod segments;
 mod tampering;
 mod watching;

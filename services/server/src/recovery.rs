@@ -83,7 +83,7 @@ pub(super) async fn require_complete_log(
     let newest_key = DataDirectory::open(&config.data)?.identity()?.log_key;
     for claim in SignerCopies::new(bus, tls, jobs::signer_endpoints(config)).claims().await {
         // The missing entries may have put the server's newest key in force, which gave the log a later name.
-        let is_later = claim.signed.name_number > governance.resumptions;
+        let is_later = claim.signed.name_number > governance.rollbacks;
         let is_ours = claim.signed.counts_for(&governance)
             || (is_later && claim.signed.is_signed_by(governance.log, &newest_key));
         if is_ours {
@@ -144,7 +144,7 @@ async fn recover_through(
     copies: &SignerCopies,
     progress: impl FnMut(Position),
 ) -> Result<(), LostEntriesError> {
-    let name_number = bus.read(|state| Some(state.governance.in_force().ok()?.resumptions));
+    let name_number = bus.read(|state| Some(state.governance.in_force().ok()?.rollbacks));
     let name_number = name_number.ok_or(LostEntriesError::NoGovernance)?;
     let claims = tokio::time::timeout(ANSWER_TIMEOUT, copies.claims()).await;
     let log = bus.log();
@@ -197,7 +197,7 @@ async fn download(
     let audited = audit(log.as_ref(), path).await?;
     let governance = audited.state().governance.in_force().map_err(|refusal| refusal.reason)?;
     // Later names are tried first. With an invented one, a thief of replaced keys would come before the honest signers.
-    if claim.signed.name_number == governance.resumptions && claim.signed.counts_for(governance) {
+    if claim.signed.name_number == governance.rollbacks && claim.signed.counts_for(governance) {
         return Ok(governance.clone());
     }
     Err("the server has not signed the last of them".to_owned())

@@ -17,7 +17,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, governance::LogResumed,
+    Bytes, Digest, ErrorCode, Head, Refusal, Timestamp, TransferId, governance::LogRolledBack,
     protocol::SignedHead, wallet::ConflictKey,
 };
 
@@ -43,7 +43,7 @@ pub enum JournalRecord {
     Cosigned(CosignedTree),
     /// A quorum decided that the log continues from an earlier entry. Verified and cosigned entries
     /// after it are given up. Consumed attempts and abstentions stay.
-    Resumed(LogResumed),
+    RolledBack(LogRolledBack),
     /// When an entry that starts a waiting time arrived.
     Arrived(Arrival),
     /// A holder cheated. This signer doesn't use these shares with it any more.
@@ -101,7 +101,7 @@ pub struct Consumptions {
     journal: Journal,
     remembered: Mutex<Remembered>,
     cosigned: Mutex<Option<CosignedTree>>,
-    resumed: Option<LogResumed>,
+    rolled_back: Option<LogRolledBack>,
     known_arrivals: KnownArrivals,
     reading: Mutex<Reading>,
 }
@@ -207,7 +207,7 @@ impl Consumptions {
         }
         let mut remembered = Remembered::default();
         let mut cosigned = None;
-        let mut resumed = None;
+        let mut rolled_back = None;
         let mut signed_head = None;
         let mut known_arrivals = KnownArrivals::default();
         for record in opened.records {
@@ -218,8 +218,8 @@ impl Consumptions {
                 JournalRecord::SignedHead(signed) => signed_head = Some(signed),
                 JournalRecord::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
                 JournalRecord::Marked(mark) => known_arrivals.marks.push(mark),
-                JournalRecord::Resumed(certificate) => {
-                    let from = certificate.resumption.from;
+                JournalRecord::RolledBack(certificate) => {
+                    let from = certificate.rollback.from;
                     // Other entries will follow this one, so what is known about the later ones is void.
                     // Arrivals don't say where their entries are. Without them, waiting times only get longer.
                     known_arrivals.marks.retain(|mark| mark.position <= from.position.get());
@@ -227,7 +227,7 @@ impl Consumptions {
                     remembered.acknowledged = from;
                     cosigned = None;
                     signed_head = None;
-                    resumed = Some(certificate);
+                    rolled_back = Some(certificate);
                 }
                 JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
                 JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
@@ -240,11 +240,18 @@ impl Consumptions {
         let written_signed_head = signed_head.as_ref().map(|signed| signed.head);
         let reading =
             Mutex::new(Reading { signed_head, written_signed_head, ..Reading::default() });
-        Ok(Self { journal: opened.journal, remembered, cosigned, resumed, known_arrivals, reading })
+        Ok(Self {
+            journal: opened.journal,
+            remembered,
+            cosigned,
+            rolled_back,
+            known_arrivals,
+            reading,
+        })
     }
 
     /// Replaces the journal's records with those that still matter, if at least `min_unneeded` don't. Attempts
-    /// and promises always matter, because a resumption of the log can reopen every transfer.
+    /// and promises always matter, because a rollback of the log can reopen every transfer.
     pub fn compact(mut self, now: Timestamp, min_unneeded: u64) -> Result<Self, JournalError> {
         self.known_arrivals.forget(now);
         let records = self.records();
@@ -263,9 +270,9 @@ impl Consumptions {
             let own = kept.iter().filter(move |kept| kept.consumed.transfer == *transfer);
             own.map(|kept| Consumed::clone(&kept.consumed))
         });
-        // The resumption comes first, because it takes back what earlier records say.
-        let resumed = self.resumed.iter().cloned().map(JournalRecord::Resumed);
-        resumed
+        // The rollback comes first, because it takes back what earlier records say.
+        let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
+        rolled_back
             .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
             .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
             .chain(remembered.visits.iter().cloned().map(JournalRecord::Visited))
@@ -446,15 +453,15 @@ impl Consumptions {
         Ok(())
     }
 
-    /// The last resumption that this signer's operator accepted.
-    pub const fn resumed(&self) -> Option<&LogResumed> {
-        self.resumed.as_ref()
+    /// The last rollback that this signer's operator accepted.
+    pub const fn rolled_back(&self) -> Option<&LogRolledBack> {
+        self.rolled_back.as_ref()
     }
 
     /// Records on disk that the log continues from an earlier entry. The caller has checked the
     /// certificate. Afterwards it must truncate the log copy and open everything again.
-    pub fn resume(self, certificate: &LogResumed) -> Result<(), JournalError> {
-        self.journal.append_durable(&[JournalRecord::Resumed(certificate.clone())])
+    pub fn roll_back(self, certificate: &LogRolledBack) -> Result<(), JournalError> {
+        self.journal.append_durable(&[JournalRecord::RolledBack(certificate.clone())])
     }
 
     /// Records how far the log was verified.
@@ -523,7 +530,7 @@ const fn time_of(record: &JournalRecord) -> Timestamp {
         | JournalRecord::Consumed(_)
         | JournalRecord::Abstained(_)
         | JournalRecord::Cosigned(_)
-        | JournalRecord::Resumed(_)
+        | JournalRecord::RolledBack(_)
         | JournalRecord::SignedHead(_)
         | JournalRecord::Banned(_) => Timestamp::EPOCH,
     }

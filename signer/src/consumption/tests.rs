@@ -156,7 +156,7 @@ fn a_repeated_consumption_is_not_written_again() {
     assert_eq!((count_of(1), count_of(2)), (2, 1));
 }
 
-/// The log may be resumed from before the end of a transfer.
+/// The log may be rolled back to before the end of a transfer.
 #[test]
 fn a_compacted_journal_still_has_every_attempt_and_promise() {
     let (_folder, path) = journal();

@@ -167,7 +167,7 @@ fn check_repair(plan: &CeremonyPlan) -> Result<(), RoundError> {
     Ok(())
 }
 
-/// Names no culprit. A message of round 1 can be from before a resumption of the log, when the same
+/// Names no culprit. A message of round 1 can be from before a rollback of the log, when the same
 /// epoch had another joining participant or other helpers.
 fn other_plan(sender: u16) -> RoundError {
     RoundError::Failed(format!(

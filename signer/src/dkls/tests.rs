@@ -137,7 +137,7 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_holders() {
     assert!(error.to_string().contains("participant 2 has another plan"), "{error}");
 }
 
-/// In the first run, holder 1 was restored. After a resumption, the same epoch is only a refresh.
+/// In the first run, holder 1 was restored. After a rollback, the same epoch is only a refresh.
 #[test]
 fn a_first_message_of_another_plan_blames_nobody() {
     let old = two_of_three(&Dkls23);

@@ -70,7 +70,7 @@ impl CeremonyTask {
         SessionContext { work, session: &NO_SESSION, protocol, holders: &self.holders }
     }
 
-    /// The session that the private messages of a round are encrypted for. After a resumption, the
+    /// The session that the private messages of a round are encrypted for. After a rollback, the
     /// log can repeat a ceremony with the same key and epoch. The random broadcasts of round 1 tell
     /// the two apart, so that an old message can't make its honest sender look like a cheater.
     fn session(&self, round: u16) -> Bytes {
@@ -340,11 +340,11 @@ pub(super) fn threshold_protocol(
 }
 
 /// There is a share of this epoch, although this signer hasn't begun the ceremony according to the
-/// log. So the share is from before the log was resumed, and other signers may have shares that
+/// log. So the share is from before the log was rolled back, and other signers may have shares that
 /// nobody agreed to.
 fn from_abandoned_log(epoch: u32) -> SignerRequestError {
     SignerRequestError::Unavailable(format!(
-        "this signer has a share of epoch {epoch} from before the log was resumed: retry the \
+        "this signer has a share of epoch {epoch} from before the log was rolled back: retry the \
          change, which then gets the next epoch"
     ))
 }

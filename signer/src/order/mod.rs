@@ -49,7 +49,7 @@ use crate::{
     identity::Identity,
     journal::JournalError,
     log_copy::LogCopyError,
-    resumption,
+    rollback,
     shares::{ShareError, ShareName},
     snapshot,
 };
@@ -143,15 +143,15 @@ impl Signer {
         let mut consumptions = consumptions.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
         let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
-        // Removes entries that a resumption of the log gave up, if a crash prevented that before.
-        if let Some(certificate) = consumptions.resumed() {
-            resumption::finish(&copy_path, certificate, consumptions.acknowledged())?;
+        // Removes entries that a rollback of the log gave up, if a crash prevented that before.
+        if let Some(certificate) = consumptions.rolled_back() {
+            rollback::finish(&copy_path, certificate, consumptions.acknowledged())?;
         }
         let cosigned = consumptions.cosigned().clone();
         let journal = JournalState {
             acknowledged: consumptions.acknowledged(),
             cosigned: cosigned.map(|tree| TreeHead { size: tree.size, root: tree.root }),
-            resumed: consumptions.resumed().cloned(),
+            rolled_back: consumptions.rolled_back().cloned(),
             arrivals: consumptions.take_known_arrivals(),
         };
         // A clock that was set back must not make entries look older than they are.

@@ -120,11 +120,11 @@ fn note(checkpoint: &str) -> Result<Note, SignerRequestError> {
     Ok(note.map_err(|error| Refusal::new(ErrorCode::SignerCheckpoint, error.to_string()))?)
 }
 
-/// The governance configuration. Fails while a resumption must be read first, because it changes the log's name.
+/// The governance configuration. Fails while a rollback must be read first, because it changes the log's name.
 fn current_governance(follower: &Follower) -> Result<&ActiveGovernance, SignerRequestError> {
     let governance = follower.audited()?.state().governance.in_force()?;
-    if follower.awaits_resumption() {
-        let reason = "the log has a new name after its resumption, which must be read first";
+    if follower.awaits_rollback() {
+        let reason = "the log has a new name after its rollback, which must be read first";
         return refuse(ErrorCode::SignerLogBehind, reason);
     }
     Ok(governance)

@@ -13,7 +13,7 @@ mod cosigning;
 mod covering;
 mod full_disk;
 mod home;
-mod resuming;
+mod rollbacks;
 mod snapshots;
 mod steps;
 mod unreadable;

@@ -6,7 +6,7 @@ use std::{fs, path::PathBuf};
 
 use strongroom_domain::Command;
 use strongroom_domain_testkit::TestLedger;
-use strongroom_signer::{resumption::resume, snapshot};
+use strongroom_signer::{rollback::roll_back, snapshot};
 use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
@@ -68,9 +68,9 @@ fn a_snapshot_of_entries_that_a_quorum_gave_up_is_ignored() {
     home.ledger.grow(3);
     stop(&home, &home.ledger);
     let certificate = home.ledger.rollback(ledger.size(), home.ledger.state.head);
-    resume(home.directory(), home.genesis(), &certificate).unwrap();
+    roll_back(home.directory(), home.genesis(), &certificate).unwrap();
     assert_eq!(home.follower().applied(), ledger.size(), "it is newer than the copy");
-    ledger.run(Command::ResumeLog(certificate));
+    ledger.run(Command::RollBackLog(certificate));
     ledger.grow(4);
     let signer = home.reader_of(&ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));

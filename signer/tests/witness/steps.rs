@@ -2,7 +2,7 @@
 
 use strongroom_domain::{
     AccountId, ClientId, Command, Head, KeyId, Network, ProposalId, SignerId, Timestamp,
-    governance::{LogResumed, Resumption},
+    governance::{LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, Protocol},
 };
 use strongroom_domain_testkit::{
@@ -29,10 +29,10 @@ pub(crate) trait Steps {
     }
 
     /// A quorum's certificate that rolls the log back from `abandoned` to entry `from`.
-    fn rollback(&self, from: u64, abandoned: Head) -> LogResumed;
+    fn rollback(&self, from: u64, abandoned: Head) -> LogRolledBack;
 
     /// Like [`Self::rollback`], with any sequence number.
-    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogResumed;
+    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogRolledBack;
 
     /// Requests a key and approves it.
     fn approve_key(&mut self, plan: CeremonyPlan, cosigners: Vec<Cosigner>) -> KeyId;
@@ -78,14 +78,14 @@ impl Steps for TestLedger {
             .to_string()
     }
 
-    fn rollback(&self, from: u64, abandoned: Head) -> LogResumed {
-        let number = self.state.governance.in_force().unwrap().resumptions + 1;
+    fn rollback(&self, from: u64, abandoned: Head) -> LogRolledBack {
+        let number = self.state.governance.in_force().unwrap().rollbacks + 1;
         self.numbered_rollback(number, from, abandoned)
     }
 
-    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogResumed {
+    fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogRolledBack {
         let from = self.history[usize::try_from(from).unwrap() - 1].head;
-        rollback_certificate(Resumption { log: LOG, number, abandoned, from }, &[ANN, BEN])
+        rollback_certificate(Rollback { log: LOG, number, abandoned, from }, &[ANN, BEN])
     }
 
     fn approve_key(&mut self, plan: CeremonyPlan, cosigners: Vec<Cosigner>) -> KeyId {

@@ -203,7 +203,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
 }
 
 fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
-    let mut draft = ledger(strongroom, &["resumption", "draft"]);
+    let mut draft = ledger(strongroom, &["rollback", "draft"]);
     must(draft.args(["--abandoned", abandoned, "--out"]).arg(out));
 }
 
@@ -211,9 +211,9 @@ fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> Path
     let person = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
     let mut sign = strongroom.desk.programs.cli();
-    sign.args(["ledger", "resumption", "sign", "--draft"]).arg(draft);
+    sign.args(["ledger", "rollback", "sign", "--draft"]).arg(draft);
     sign.arg("--config").arg(person.config(&strongroom.desk.url)).arg("--out").arg(&out);
-    assert!(must(&mut sign).contains("resumption"));
+    assert!(must(&mut sign).contains("rollback"));
     out
 }
 
@@ -223,7 +223,7 @@ fn apply_rollback(
     signatures: &[PathBuf],
     out: &Path,
 ) -> Command {
-    let mut apply = ledger(strongroom, &["resumption", "apply"]);
+    let mut apply = ledger(strongroom, &["rollback", "apply"]);
     apply.arg("--draft").arg(draft).arg("--out").arg(out);
     for signature in signatures {
         apply.arg("--signature").arg(signature);
@@ -248,20 +248,20 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let other = path("other");
     draft_rollback(strongroom, &format!("99999:{}", "ab".repeat(32)), &other);
     let error = refused(&mut apply_rollback(strongroom, &other, &signatures, &certificate));
-    assert!(error.contains("did not sign this resumption"), "{error}");
+    assert!(error.contains("did not sign this rollback"), "{error}");
     assert!(!certificate.exists(), "a refused certificate is not written");
     must(&mut apply_rollback(strongroom, &draft, &signatures, &certificate));
     let error = refused(&mut apply_rollback(strongroom, &draft, &signatures, &path("again")));
-    assert!(error.contains("can't follow resumption 1"), "{error}");
+    assert!(error.contains("can't follow rollback 1"), "{error}");
     certificate
 }
 
-fn resume(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
-    let mut resume = strongroom.desk.programs.signer();
+fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
+    let mut roll_back = strongroom.desk.programs.signer();
     let config = strongroom.signers[signer].folder.join("signer.toml");
-    resume.arg("resume").arg("--config").arg(config);
-    resume.arg("--certificate").arg(certificate);
-    resume
+    roll_back.arg("rollback").arg("--config").arg(config);
+    roll_back.arg("--certificate").arg(certificate);
+    roll_back
 }
 
 #[test]
@@ -288,13 +288,13 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     }
     restore(&strongroom);
     let error = strongroom.server.refuses();
-    assert!(error.contains("restored older copy") && error.contains("resumption"), "{error}");
+    assert!(error.contains("restored older copy") && error.contains("rollback"), "{error}");
 
     let certificate = roll_back_log(&strongroom);
     // One signer doesn't get the certificate, so it keeps the abandoned entries and follows no
     // other log.
     for signer in 0..3 {
-        must(&mut resume(&strongroom, signer, &certificate));
+        must(&mut roll_back(&strongroom, signer, &certificate));
     }
     for signer in &mut strongroom.signers {
         signer.start();
@@ -328,7 +328,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     let alarms = std::fs::read_to_string(strongroom.server.log()).unwrap();
     assert!(alarms.contains("ALARM"), "the signer that was not told: {alarms}");
     strongroom.signers[3].stop();
-    must(&mut resume(&strongroom, 3, &certificate));
+    must(&mut roll_back(&strongroom, 3, &certificate));
     strongroom.signers[3].start();
     strongroom.desk.await_signer(&strongroom.signers[3].id);
     strongroom.audit_and_stop();

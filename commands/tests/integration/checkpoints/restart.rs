@@ -49,11 +49,11 @@ async fn a_log_that_differs_from_the_saved_checkpoint_is_not_served() {
     assert_eq!((ends, cosigned), (start, end));
     assert!(error.to_string().contains("strongroom-server ledger recover"), "{error}");
 
-    // A copy from before a resumption, of any length. Witnesses know the log by another name since.
-    let resumed = kept.replacen('\n', "/3\n", 1);
-    let error = recall(&parts.bus, &resumed).await.unwrap_err();
+    // A copy from before a rollback, of any length. Witnesses know the log by another name since.
+    let rolled_back = kept.replacen('\n', "/3\n", 1);
+    let error = recall(&parts.bus, &rolled_back).await.unwrap_err();
     assert!(
-        matches!(error, LogRollbackError::BeforeResumption { resumptions: 0, cosigned: 3 }),
+        matches!(error, LogRollbackError::BeforeRollback { rollbacks: 0, cosigned: 3 }),
         "{error}"
     );
 

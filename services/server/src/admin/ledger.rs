@@ -15,7 +15,7 @@ use strongroom_store::{
 };
 
 use crate::{
-    admin::{ServerConfigFile, config_file::OutputFile, log, resumption::ResumptionCommand},
+    admin::{ServerConfigFile, config_file::OutputFile, log, rollback::RollbackCommand},
     data_directory::DataDirectory,
     log_backend, recovery,
 };
@@ -31,7 +31,7 @@ pub(crate) enum LedgerCommand {
     /// Continue a log from an earlier entry, if all copies of the later ones are lost. A quorum must
     /// agree.
     #[command(subcommand)]
-    Resumption(ResumptionCommand),
+    Rollback(RollbackCommand),
 }
 
 impl LedgerCommand {
@@ -40,7 +40,7 @@ impl LedgerCommand {
             Self::Copy(copy) => copy.run(say),
             Self::Export(export) => export.run(say),
             Self::Recover(recover) => recover.run(say),
-            Self::Resumption(resumption) => resumption.run(say),
+            Self::Rollback(rollback) => rollback.run(say),
         }
     }
 }

@@ -16,7 +16,7 @@ mod rehearsal;
 mod report;
 mod rescan;
 mod reserves;
-mod resumption;
+mod rollback;
 mod setup;
 mod token;
 

@@ -2,7 +2,7 @@
 
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::{
-    governance::LogResumed,
+    governance::LogRolledBack,
     protocol::{SignerRequest, SignerResponse},
 };
 
@@ -32,5 +32,5 @@ pub(super) fn reply(bytes: &[u8]) -> bool {
 
 /// A quorum's certificate that the log continues from an earlier entry.
 pub(super) fn certificate(bytes: &[u8]) -> bool {
-    round_trips::<LogResumed>(bytes)
+    round_trips::<LogRolledBack>(bytes)
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::catalogue::answers;
 use super::cluster::Cluster;
 use super::stuck::cancellation;
-use super::witnesses::{certificate, resume};
+use super::witnesses::{certificate, roll_back};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -136,11 +136,11 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let agreed = certificate(&restored, cluster.ledger.head());
     for signer in 0..cluster.signers.len() {
         cluster.signers[signer].stop();
-        assert!(resume(&cluster, signer, &agreed));
+        assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
     }
     cluster.ledger = restored;
-    cluster.ledger.run(Command::ResumeLog(agreed));
+    cluster.ledger.run(Command::RollBackLog(agreed));
 
     let [first, second] = paid.members;
     wallet.authorise_honestly(&mut cluster.ledger, &first, &spare);

@@ -7,7 +7,7 @@
 //! malicious witness can't help two histories to enough cosignatures.
 
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::governance::{LogResumed, Resumption};
+use strongroom_domain::governance::{LogRolledBack, Rollback};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Command, FreezeId, Head, Network, Timestamp, TransferId};
 use strongroom_domain_testkit::{
@@ -169,21 +169,21 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
 }
 
 /// A certificate that two of the quorum sign, to continue the log from the end of `ledger`.
-pub(super) fn certificate(ledger: &TestLedger, abandoned: Head) -> LogResumed {
+pub(super) fn certificate(ledger: &TestLedger, abandoned: Head) -> LogRolledBack {
     let standing = ledger.state.governance.in_force().unwrap();
     let log = standing.log;
-    let number = standing.resumptions + 1;
-    let resumption = Resumption { log, number, abandoned, from: ledger.head() };
-    rollback_certificate(resumption, &[ANN, BEN])
+    let number = standing.rollbacks + 1;
+    let rollback = Rollback { log, number, abandoned, from: ledger.head() };
+    rollback_certificate(rollback, &[ANN, BEN])
 }
 
-/// Runs `strongroom-signer resume`, as an operator does.
-pub(super) fn resume(cluster: &Cluster, signer: usize, certificate: &LogResumed) -> bool {
+/// Runs `strongroom-signer rollback`, as an operator does.
+pub(super) fn roll_back(cluster: &Cluster, signer: usize, certificate: &LogRolledBack) -> bool {
     let data = &cluster.signers[signer].data;
     let file = data.with_extension("certificate.json");
     std::fs::write(&file, serde_json::to_vec_pretty(certificate).unwrap()).unwrap();
     let mut command = Programs::built().signer();
-    command.arg("resume").arg("--data").arg(data).arg("--certificate").arg(&file);
+    command.arg("rollback").arg("--data").arg(data).arg("--certificate").arg(&file);
     command.output().unwrap().status.success()
 }
 
@@ -207,21 +207,21 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     let reply = cluster.link(0).ask(&restored.cosign(0));
     assert_eq!(reply, SignerResponse::WitnessConflict { size });
     let agreed = certificate(&restored, lost);
-    assert!(!resume(&cluster, 0, &agreed), "not while it runs");
+    assert!(!roll_back(&cluster, 0, &agreed), "not while it runs");
     let mut forged = agreed.clone();
     forged.signatures.pop();
     for signer in 0..cluster.signers.len() {
         cluster.signers[signer].kill();
-        assert!(!resume(&cluster, signer, &forged), "one of two is no quorum");
-        assert!(resume(&cluster, signer, &agreed));
+        assert!(!roll_back(&cluster, signer, &forged), "one of two is no quorum");
+        assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());
         let reply = cluster.link(signer).push(&told);
-        answers("witness-anything-before-resumption-that-was-agreed", &reply);
+        answers("witness-anything-before-rollback-that-was-agreed", &reply);
     }
-    // The log continues with the resumption as its next entry, and has a new name.
+    // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;
-    cluster.ledger.run(Command::ResumeLog(agreed));
+    cluster.ledger.run(Command::RollBackLog(agreed));
     cluster.pays(&wallet);
     cosigned(cluster.reader(0).ask(&cluster.ledger.cosign(0)));
     let journal = std::fs::read_to_string(cluster.signers[0].data.join("journal")).unwrap();

@@ -81,7 +81,7 @@ pub(super) const GROUPS: &[Group] = &[
         "witness-freeze-behind-old-checkpoint" => Refused(SignerCheckpointStale), "a payment under a checkpoint from before a freeze, older than ten minutes";
         "witness-freeze-behind-checkpoint-dated-ahead" => Refused(SignerCheckpointStale), "the same, with cosignatures that are dated ahead";
         "witness-another-story-after-rollback" => Refused(SignerLogFork), "another story after a rollback";
-        "witness-anything-before-resumption-that-was-agreed" => Refused(LogResumption), "anything before the resumption that was agreed";
+        "witness-anything-before-rollback-that-was-agreed" => Refused(LogRollback), "anything before the rollback that was agreed";
     },
     group! { "wire", "Bytes that are no order, from who has the server's key":
         "wire-nobodys-key" => Silent, "a connection without a client's key";

@@ -1,5 +1,5 @@
-//! A quorum can resume a log from an earlier entry, which gives up the entries after it. Witnesses
-//! have cosigned those, and never take that back. So the log gets a new name with each resumption,
+//! A quorum can roll a log back to an earlier entry, which gives up the entries after it. Witnesses
+//! have cosigned those, and never take that back. So the log gets a new name with each rollback,
 //! `strongroom/<log>/<number>`. A checkpoint of entries that were given up has the old name, and is
 //! refused instead of being reported as a fork. A checkpoint of another log proves nothing either.
 
@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     Bytes, Command, Digest,
-    governance::{PeopleChange, Resumption},
+    governance::{PeopleChange, Rollback},
     proposal::Subject,
 };
 use strongroom_domain_testkit::{
@@ -25,8 +25,8 @@ use strongroom_replay::Fault;
 use strongroom_store::SqliteLog;
 use strongroom_store_testkit::{append_missing, export_bytes};
 
-/// The abandoned history and the resumed one, which are equal up to an entry.
-struct Resumed {
+/// The abandoned history and the rolled-back one, which are equal up to an entry.
+struct RolledBack {
     dir: LogDir,
     abandoned: Vec<RawEntry>,
     continued: Vec<RawEntry>,
@@ -34,15 +34,15 @@ struct Resumed {
     common: usize,
 }
 
-async fn resumed() -> Resumed {
+async fn rolled_back() -> RolledBack {
     let lost = scenario::sample();
     let mut ledger = scenario::unfunded();
     let common = usize::try_from(ledger.state.head.position.get()).unwrap();
     // Rollback 1 may itself have been abandoned, so numbers can have gaps.
     let rollback =
-        Resumption { log: LOG, number: 2, abandoned: lost.state.head, from: ledger.state.head };
-    let resumed = rollback_certificate(rollback, &[ANN, BEN, CAT]);
-    ledger.run(Command::ResumeLog(resumed));
+        Rollback { log: LOG, number: 2, abandoned: lost.state.head, from: ledger.state.head };
+    let rolled_back = rollback_certificate(rollback, &[ANN, BEN, CAT]);
+    ledger.run(Command::RollBackLog(rolled_back));
     for n in 1..30 {
         ledger.receive(ETH, n, 5);
     }
@@ -50,7 +50,7 @@ async fn resumed() -> Resumed {
     let abandoned = lost.entries;
     let continued = dir.pairs();
     assert_eq!(abandoned[..common], continued[..common]);
-    Resumed { dir, abandoned, continued, common }
+    RolledBack { dir, abandoned, continued, common }
 }
 
 /// The keys of the test log, under another name.
@@ -59,7 +59,7 @@ fn keys(origin: &str) -> LogKeys {
     LogKeys::from_seeds(&KeyName::new(origin).unwrap(), &ed25519, &[4; 32]).unwrap()
 }
 
-impl Resumed {
+impl RolledBack {
     /// The result of the auditors' Python script for the log and checkpoint of the last
     /// [`Self::checked`].
     fn checked_by_script(&self) -> (bool, String) {
@@ -89,8 +89,8 @@ impl Resumed {
 }
 
 #[tokio::test]
-async fn a_resumed_log_is_valid_and_shows_its_resumption() {
-    let Resumed { dir, abandoned, continued, common } = resumed().await;
+async fn a_rolled_back_log_is_valid_and_shows_its_rollback() {
+    let RolledBack { dir, abandoned, continued, common } = rolled_back().await;
     let log = dir.log.to_str().unwrap();
     for command in ["verify", "chain"] {
         let (code, output) = run(&[command, log]);
@@ -98,7 +98,7 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
         for part in [
             format!("origin        strongroom/{LOG}/2"),
             format!(
-                "resumed       number 2 in entry {}: the log continues from entry {common}",
+                "rollback      number 2 in entry {}: the log continues from entry {common}",
                 common + 1
             ),
             format!("the entries up to {} with leaf ", abandoned.len()),
@@ -109,8 +109,8 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
     let (_, output) = run(&["--json", "verify", log]);
     let object: serde_json::Value = serde_json::from_str(&output).unwrap();
     assert_eq!(object["end"], "not pinned", "a machine is told, too");
-    assert_eq!(object["log"]["resumed"][0]["position"], common + 1);
-    assert_eq!(object["log"]["resumed"][0]["from"]["position"], common);
+    assert_eq!(object["log"]["rolled_back"][0]["position"], common + 1);
+    assert_eq!(object["log"]["rolled_back"][0]["from"]["position"], common);
     // Checkpoints have the log's name at their time, and the manifest has the newest name.
     let (_, output) = run(&["as-of", &common.to_string(), log]);
     assert!(output.contains(&format!("origin        strongroom/{LOG}\n")), "{output}");
@@ -126,58 +126,79 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
     append_missing(&SqliteLog::open(&lost).unwrap(), &abandoned).await;
     let (code, output) = run(&["diff", lost.to_str().unwrap(), log]);
     assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
-    assert!(output.contains("governance.log-resumed"), "{output}");
-    assert_eq!(find(&continued, "governance.log-resumed"), common);
+    assert!(output.contains("governance.log-rolled-back"), "{output}");
+    assert_eq!(find(&continued, "governance.log-rolled-back"), common);
 }
 
 #[tokio::test]
 async fn checkpoints_of_abandoned_entries_are_no_fork() {
-    let resumed = resumed().await;
+    let rolled_back = rolled_back().await;
     let refused = i32::from(Fault::BadCheckpoint.exit_code());
     let first = witness_policy();
     let second = log_keys(LOG, 2);
     for command in ["verify", "chain"] {
         // Checkpoints of the common entries still count.
-        for size in [1, resumed.common] {
-            let note = cosigned(tree_head(&resumed.abandoned[..size]), [1, 2, 3]);
-            let (code, output) = resumed.checked(command, &resumed.continued, &note, &first);
+        for size in [1, rolled_back.common] {
+            let note = cosigned(tree_head(&rolled_back.abandoned[..size]), [1, 2, 3]);
+            let (code, output) =
+                rolled_back.checked(command, &rolled_back.continued, &note, &first);
             assert_eq!(code, 0, "{output}");
         }
-        for size in [resumed.common + 1, resumed.abandoned.len()] {
-            let note = cosigned(tree_head(&resumed.abandoned[..size]), [1, 2, 3]);
-            let (code, output) = resumed.checked(command, &resumed.continued, &note, &first);
-            assert_eq!(code, refused, "{output}");
-            assert!(output.contains(", before resumption 2 in entry"), "{output}");
-            let (is_accepted, output) = resumed.checked_by_script();
-            assert!(!is_accepted && output.contains("what it saw was given up"), "{output}");
+        for size in [rolled_back.common + 1, rolled_back.abandoned.len()] {
+            let note = cosigned(tree_head(&rolled_back.abandoned[..size]), [1, 2, 3]);
             let (code, output) =
-                resumed.checked(command, &resumed.continued[..=resumed.common], &note, &first);
+                rolled_back.checked(command, &rolled_back.continued, &note, &first);
+            assert_eq!(code, refused, "{output}");
+            assert!(output.contains(", before rollback 2 in entry"), "{output}");
+            let (is_accepted, output) = rolled_back.checked_by_script();
+            assert!(!is_accepted && output.contains("what it saw was given up"), "{output}");
+            let (code, output) = rolled_back.checked(
+                command,
+                &rolled_back.continued[..=rolled_back.common],
+                &note,
+                &first,
+            );
             assert_eq!(code, refused, "{output}");
         }
-        let note = cosigned_for(&second, tree_head(&resumed.continued), [1, 2, 3]);
-        let (code, output) =
-            resumed.checked(command, &resumed.continued, &note, &witness_policy_for(&second));
+        let note = cosigned_for(&second, tree_head(&rolled_back.continued), [1, 2, 3]);
+        let (code, output) = rolled_back.checked(
+            command,
+            &rolled_back.continued,
+            &note,
+            &witness_policy_for(&second),
+        );
         assert_eq!(code, 0, "{output}");
         // The abandoned history is reported as such, and a rolled back log as truncated.
-        let note =
-            cosigned_for(&second, tree_head(&resumed.continued[..resumed.common + 3]), [1, 2, 3]);
-        let (code, output) =
-            resumed.checked(command, &resumed.abandoned, &note, &witness_policy_for(&second));
-        assert_eq!(code, refused, "{output}");
-        assert!(output.contains("this log has no such resumption"), "{output}");
-        let (code, output) = resumed.checked(
+        let note = cosigned_for(
+            &second,
+            tree_head(&rolled_back.continued[..rolled_back.common + 3]),
+            [1, 2, 3],
+        );
+        let (code, output) = rolled_back.checked(
             command,
-            &resumed.continued[..resumed.common],
+            &rolled_back.abandoned,
+            &note,
+            &witness_policy_for(&second),
+        );
+        assert_eq!(code, refused, "{output}");
+        assert!(output.contains("this log has no such rollback"), "{output}");
+        let (code, output) = rolled_back.checked(
+            command,
+            &rolled_back.continued[..rolled_back.common],
             &note,
             &witness_policy_for(&second),
         );
         assert_eq!(code, i32::from(Fault::Truncated.exit_code()), "{output}");
-        // A fork after the resumption is reported as a fork.
-        let mut other = resumed.continued.clone();
-        other.swap_remove(resumed.common + 1);
-        let note = cosigned_for(&second, tree_head(&other[..resumed.common + 3]), [1, 2, 3]);
-        let (code, output) =
-            resumed.checked(command, &resumed.continued, &note, &witness_policy_for(&second));
+        // A fork after the rollback is reported as a fork.
+        let mut other = rolled_back.continued.clone();
+        other.swap_remove(rolled_back.common + 1);
+        let note = cosigned_for(&second, tree_head(&other[..rolled_back.common + 3]), [1, 2, 3]);
+        let (code, output) = rolled_back.checked(
+            command,
+            &rolled_back.continued,
+            &note,
+            &witness_policy_for(&second),
+        );
         assert_eq!(code, i32::from(Fault::Forked.exit_code()), "{output}");
     }
 }
@@ -186,8 +207,9 @@ async fn checkpoints_of_abandoned_entries_are_no_fork() {
 async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
-    // Nothing was resumed here. Only the functions are needed.
-    let resumed = Resumed { dir, abandoned: pairs.clone(), continued: pairs.clone(), common: 0 };
+    // Nothing was rolled back here. Only the functions are needed.
+    let rolled_back =
+        RolledBack { dir, abandoned: pairs.clone(), continued: pairs.clone(), common: 0 };
     let refused = i32::from(Fault::BadCheckpoint.exit_code());
     for (origin, says) in [
         ("strongroom/01a2048e-282a-76e5-89e5-5118db58f112", "use a checkpoint of this log"),
@@ -199,10 +221,10 @@ async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
             let note = cosigned_for(&log, tree_head(&pairs[1..=size]), [1, 2, 3]);
             for command in ["verify", "chain"] {
                 let (code, output) =
-                    resumed.checked(command, &pairs, &note, &witness_policy_for(&log));
+                    rolled_back.checked(command, &pairs, &note, &witness_policy_for(&log));
                 assert_eq!(code, refused, "{output}");
                 assert!(output.contains(says), "{says}: {output}");
-                let (is_accepted, output) = resumed.checked_by_script();
+                let (is_accepted, output) = rolled_back.checked_by_script();
                 assert!(!is_accepted && output.contains("it says nothing of this log"), "{output}");
             }
         }
@@ -221,7 +243,7 @@ async fn replaced_keys_sign_for_no_later_entry() {
     let dir = LogDir::new(&ledger).await;
     let pairs = dir.pairs();
     let before = find(&pairs, "governance.people-changed");
-    let renewed = Resumed { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
+    let renewed = RolledBack { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
     let check = |keys: &LogKeys, size: usize| {
         let note = cosigned_for(keys, tree_head(&pairs[..size]), [1, 2, 3]);
         let (code, output) = renewed.checked("verify", &pairs, &note, &witness_policy_for(keys));

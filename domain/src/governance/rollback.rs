@@ -3,7 +3,7 @@
 //! a certificate. The log gets a new name, so that checkpoints of its two histories can't be
 //! confused.
 
-use super::{ActiveGovernance, LogResumed, Role};
+use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
     Bytes, ErrorCode, Head, LogId, PersonId, Refusal, approval_key::VoteEvidence, statement,
 };
@@ -13,40 +13,40 @@ use std::collections::BTreeSet;
 /// Where a log continues, and what it gives up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Resumption {
+pub struct Rollback {
     pub log: LogId,
-    /// Greater than that of every earlier resumption, including those that are given up, because
+    /// Greater than that of every earlier rollback, including those that are given up, because
     /// the log's new name contains it.
     pub number: u32,
     /// The last entry that anybody has of those that are given up.
     pub abandoned: Head,
-    /// The last entry that remains. The resumption follows it.
+    /// The last entry that remains. The rollback follows it.
     pub from: Head,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ResumptionSignature {
+pub struct RollbackSignature {
     pub person: PersonId,
     /// The public key.
     pub key: Bytes,
-    /// Over [`statement::resumption`] for this person.
+    /// Over [`statement::rollback`] for this person.
     pub signature: Bytes,
 }
 
-impl LogResumed {
+impl LogRolledBack {
     /// Checks that the governance configuration lets the log continue from `head`.
     pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
-        let Resumption { log, number, abandoned, from } = &self.resumption;
-        let refuse = |reason: String| ErrorCode::LogResumption.refuse(reason);
+        let Rollback { log, number, abandoned, from } = &self.rollback;
+        let refuse = |reason: String| ErrorCode::LogRollback.refuse(reason);
         if *log != governance.log {
             return refuse(format!("the certificate is for log {log}, this is {}", governance.log));
         }
-        // The number can skip some, because entries that are given up can contain resumptions.
-        if *number <= governance.resumptions {
-            let last = governance.resumptions;
+        // The number can skip some, because entries that are given up can contain rollbacks.
+        if *number <= governance.rollbacks {
+            let last = governance.rollbacks;
             return refuse(format!(
-                "resumption {number} can't follow resumption {last}: use a higher number"
+                "rollback {number} can't follow rollback {last}: use a higher number"
             ));
         }
         if *from != head {
@@ -78,10 +78,10 @@ impl LogResumed {
                     format!("{} is not an approval key of {}", signature.key, signature.person);
                 return ErrorCode::ApprovalKeyUnknown.refuse(reason);
             };
-            let text = statement::resumption(&self.resumption, signature.person);
+            let text = statement::rollback(&self.rollback, signature.person);
             let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
-                let reason = format!("{} did not sign this resumption", signature.person);
+                let reason = format!("{} did not sign this rollback", signature.person);
                 return ErrorCode::ApprovalSignature.refuse(reason);
             }
         }
@@ -89,7 +89,7 @@ impl LogResumed {
             let signed = agreed.len();
             let needed = quorums.approvals();
             let reason = format!("{signed} of the quorum signed, but {needed} must");
-            return ErrorCode::LogResumption.refuse(reason);
+            return ErrorCode::LogRollback.refuse(reason);
         }
         Ok(())
     }

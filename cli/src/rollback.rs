@@ -1,12 +1,12 @@
-//! `strongroom ledger resumption`: an approver signs a rollback of the log. It works without a server, because that is
-//! stopped meanwhile. `strongroom-server ledger resumption` writes the draft, and applies the signatures.
+//! `strongroom ledger rollback`: an approver signs a rollback of the log. It works without a server, because that is
+//! stopped meanwhile. `strongroom-server ledger rollback` writes the draft, and applies the signatures.
 
 use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_domain::{
-    governance::{Resumption, ResumptionSignature},
+    governance::{Rollback, RollbackSignature},
     statement,
 };
 use strongroom_secrets::{IfExists, write_durably};
@@ -17,11 +17,11 @@ use crate::{CliOutput, UserConfigFile, read_json};
 pub(crate) enum LedgerCommand {
     /// Approve that the log continues from an earlier entry, because all copies of the later ones are lost.
     #[command(subcommand)]
-    Resumption(ResumptionCommand),
+    Rollback(RollbackCommand),
 }
 
 #[derive(Subcommand)]
-pub(crate) enum ResumptionCommand {
+pub(crate) enum RollbackCommand {
     /// Print the text that you sign.
     Show {
         /// The draft.
@@ -45,11 +45,11 @@ pub(crate) struct Sign {
     out: PathBuf,
 }
 
-impl ResumptionCommand {
+impl RollbackCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft, config } => {
-                say.text(&statement::resumption(&read_json(draft)?, config.read()?.person_id()?))
+                say.text(&statement::rollback(&read_json(draft)?, config.read()?.person_id()?))
             }
             Self::Sign(sign) => sign.run(say),
         }
@@ -58,16 +58,16 @@ impl ResumptionCommand {
 
 impl Sign {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        let resumption: Resumption = read_json(&self.draft)?;
+        let rollback: Rollback = read_json(&self.draft)?;
         let config = self.config.read()?;
         let person = config.person_id()?;
         let key = config.approval_key()?;
-        let signed = ResumptionSignature {
+        let signed = RollbackSignature {
             person,
             key: key.public().public().clone(),
-            signature: key.sign(&statement::resumption(&resumption, person))?,
+            signature: key.sign(&statement::rollback(&rollback, person))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        say.text(&statement::resumption(&resumption, person))
+        say.text(&statement::rollback(&rollback, person))
     }
 }

@@ -1,25 +1,25 @@
 //! A log goes on from an earlier entry: only as the governance quorum decided, only there, and only
-//! once. The certificate says where it goes on, and the quorum signs it. Each resumption has a new
+//! once. The certificate says where it goes on, and the quorum signs it. Each rollback has a new
 //! number, which is in the name of the log's checkpoints, so that two histories never share a name.
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
     Command, Digest, ErrorCode, PersonId, Position,
-    governance::{LogResumed, ResumptionSignature},
+    governance::{LogRolledBack, RollbackSignature},
     statement,
 };
 
-fn refused(change: impl FnOnce(&mut LogResumed), rule: ErrorCode) {
+fn refused(change: impl FnOnce(&mut LogRolledBack), rule: ErrorCode) {
     let mut ledger = TestLedger::initialized();
     let mut certificate = ledger.certificate(1, &[ANN, BEN]);
     change(&mut certificate);
-    ledger.refused(Command::ResumeLog(certificate), rule);
+    ledger.refused(Command::RollBackLog(certificate), rule);
 }
 
-fn signed(certificate: &LogResumed, person: PersonId) -> ResumptionSignature {
+fn signed(certificate: &LogRolledBack, person: PersonId) -> RollbackSignature {
     let key = key_of(person.0);
-    let text = statement::resumption(&certificate.resumption, person);
-    ResumptionSignature { person, key: public(&key), signature: sign(&key, &text) }
+    let text = statement::rollback(&certificate.rollback, person);
+    RollbackSignature { person, key: public(&key), signature: sign(&key, &text) }
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn a_log_goes_on_under_another_origin() {
     let mut ledger = TestLedger::initialized();
     for number in 1..=2 {
         let certificate = ledger.certificate(number, &[ANN, CAT]);
-        ledger.execute(Command::ResumeLog(certificate)).unwrap();
+        ledger.execute(Command::RollBackLog(certificate)).unwrap();
         let standing = ledger.state.governance.in_force().unwrap();
         assert_eq!(standing.origin(), format!("strongroom/{LOG}/{number}"));
     }
@@ -38,8 +38,8 @@ fn a_log_goes_on_under_another_origin() {
 
 #[test]
 fn only_the_governance_quorum_lets_a_log_go_on() {
-    refused(|c| drop(c.signatures.pop()), ErrorCode::LogResumption);
-    refused(|c| c.signatures.clear(), ErrorCode::LogResumption);
+    refused(|c| drop(c.signatures.pop()), ErrorCode::LogRollback);
+    refused(|c| c.signatures.clear(), ErrorCode::LogRollback);
     refused(|c| c.signatures[1] = c.signatures[0].clone(), ErrorCode::ApproverNotInGroup);
     refused(|c| c.signatures[1] = signed(c, DAN), ErrorCode::ApproverNotInGroup);
     refused(|c| c.signatures[1] = signed(c, MAKER), ErrorCode::RoleMissing);
@@ -52,13 +52,13 @@ fn only_the_governance_quorum_lets_a_log_go_on() {
 
 #[test]
 fn a_certificate_is_valid_for_one_place_in_one_log() {
-    let again = |c: &mut LogResumed| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
-    let changes: [&dyn Fn(&mut LogResumed); 5] = [
-        &|c| c.resumption.number = 0,
-        &|c| c.resumption.from.position = Position::new(2).unwrap(),
-        &|c| c.resumption.from.leaf = Digest([1; 32]),
-        &|c| c.resumption.log = strongroom_domain::LogId(uuid::Uuid::from_u128(0x61)),
-        &|c| c.resumption.abandoned = c.resumption.from,
+    let again = |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
+    let changes: [&dyn Fn(&mut LogRolledBack); 5] = [
+        &|c| c.rollback.number = 0,
+        &|c| c.rollback.from.position = Position::new(2).unwrap(),
+        &|c| c.rollback.from.leaf = Digest([1; 32]),
+        &|c| c.rollback.log = strongroom_domain::LogId(uuid::Uuid::from_u128(0x61)),
+        &|c| c.rollback.abandoned = c.rollback.from,
     ];
     for change in changes {
         refused(
@@ -66,32 +66,32 @@ fn a_certificate_is_valid_for_one_place_in_one_log() {
                 change(c);
                 again(c);
             },
-            ErrorCode::LogResumption,
+            ErrorCode::LogRollback,
         );
         refused(
             |c| change(c),
             // Checked before the signature, because the place is wrong whoever signed.
-            ErrorCode::LogResumption,
+            ErrorCode::LogRollback,
         );
     }
-    refused(|c| c.resumption.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
+    refused(|c| c.rollback.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
     let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
-    ledger.execute(Command::ResumeLog(certificate.clone())).unwrap();
-    ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
+    ledger.execute(Command::RollBackLog(certificate.clone())).unwrap();
+    ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
 }
 
 #[test]
 fn a_number_that_was_given_up_is_not_used_again() {
     let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(3, &[ANN, BEN]);
-    ledger.execute(Command::ResumeLog(certificate)).unwrap();
+    ledger.execute(Command::RollBackLog(certificate)).unwrap();
     for taken in [1, 3] {
         let certificate = ledger.certificate(taken, &[ANN, BEN]);
-        ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
+        ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
     }
     let certificate = ledger.certificate(4, &[ANN, BEN]);
-    ledger.execute(Command::ResumeLog(certificate)).unwrap();
+    ledger.execute(Command::RollBackLog(certificate)).unwrap();
     assert!(ledger.state.governance.in_force().unwrap().origin().ends_with("/4"));
 }
 
@@ -102,6 +102,6 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
-    ledger.refused(Command::ResumeLog(certificate), ErrorCode::LogResumption);
+    ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

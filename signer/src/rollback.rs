@@ -7,7 +7,7 @@ use std::path::Path;
 use strongroom_domain::{
     Command, Digest, Head, RecordedEntry, Refusal, Stream,
     audit::VerifiedState,
-    governance::{ActiveGovernance, GovernanceEvent, LogResumed},
+    governance::{ActiveGovernance, GovernanceEvent, LogRolledBack},
 };
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[derive(Debug, thiserror::Error)]
-pub enum ResumeError {
+pub enum RollbackError {
     #[error(transparent)]
     Journal(#[from] JournalError),
     #[error(transparent)]
@@ -33,9 +33,9 @@ pub enum ResumeError {
         .0.leaf
     )]
     Further(Head),
-    /// The log's name contains the resumption's number.
+    /// The log's name contains the rollback's number.
     #[error(
-        "the certificate has resumption number {number}, but the number must be higher than {last}"
+        "the certificate has rollback number {number}, but the number must be higher than {last}"
     )]
     Number { number: u32, last: u32 },
     #[error("entry 1 of the log copy has hash {actual}, but {pinned} is pinned")]
@@ -50,35 +50,35 @@ struct CopyContent {
     /// The entry at the position of the abandoned head.
     abandoned: Option<Head>,
     last: Head,
-    /// The highest number of a resumption in the copy, abandoned or not.
+    /// The highest number of a rollback in the copy, abandoned or not.
     last_number: u32,
 }
 
 /// Checks and records the certificate, and truncates the copy. Returns the number of removed bytes.
 /// The same certificate again changes nothing. If a crash prevents the truncation, the next start
 /// does it.
-pub fn resume(
+pub fn roll_back(
     directory: &Path,
     genesis: Digest,
-    certificate: &LogResumed,
-) -> Result<u64, ResumeError> {
+    certificate: &LogRolledBack,
+) -> Result<u64, RollbackError> {
     let copy = directory.join("log.jsonl");
     let consumptions = Consumptions::open(&directory.join("journal"))?;
-    if consumptions.resumed() == Some(certificate) {
+    if consumptions.rolled_back() == Some(certificate) {
         return Ok(finish(&copy, certificate, consumptions.acknowledged())?);
     }
-    if let Some(earlier) = consumptions.resumed() {
-        let number = certificate.resumption.number;
-        let last = earlier.resumption.number;
+    if let Some(earlier) = consumptions.rolled_back() {
+        let number = certificate.rollback.number;
+        let last = earlier.rollback.number;
         if number <= last {
-            return Err(ResumeError::Number { number, last });
+            return Err(RollbackError::Number { number, last });
         }
         // A crash may have prevented the truncation after the earlier certificate.
         finish(&copy, earlier, consumptions.acknowledged())?;
     }
     check_certificate(&copy, genesis, consumptions.acknowledged(), certificate)?;
-    consumptions.resume(certificate)?;
-    Ok(finish(&copy, certificate, certificate.resumption.from)?)
+    consumptions.roll_back(certificate)?;
+    Ok(finish(&copy, certificate, certificate.rollback.from)?)
 }
 
 /// Compares a certificate with the signer's copy of the log.
@@ -86,9 +86,9 @@ fn check_certificate(
     copy: &Path,
     genesis: Digest,
     acknowledged: Head,
-    certificate: &LogResumed,
-) -> Result<(), ResumeError> {
-    let resumption = &certificate.resumption;
+    certificate: &LogRolledBack,
+) -> Result<(), RollbackError> {
+    let rollback = &certificate.rollback;
     let mut audited = VerifiedState::default();
     let mut content = CopyContent::default();
     let mut first = None;
@@ -97,33 +97,33 @@ fn check_certificate(
         strongroom_chains::accept(&mut audited, &recorded, |_, _| ())
             .map_err(|violation| violation.to_string())?;
         first.get_or_insert(recorded.head.leaf);
-        if recorded.head == resumption.from {
+        if recorded.head == rollback.from {
             content.governance = audited.state().governance.in_force().ok().cloned();
         }
-        if recorded.head.position == resumption.abandoned.position {
+        if recorded.head.position == rollback.abandoned.position {
             content.abandoned = Some(recorded.head);
         }
         content.last = recorded.head;
-        if let Command::ResumeLog(resumed) = &recorded.command {
-            content.last_number = content.last_number.max(resumed.resumption.number);
+        if let Command::RollBackLog(rolled_back) = &recorded.command {
+            content.last_number = content.last_number.max(rolled_back.rollback.number);
         }
         Ok(())
     })?;
     if let Some(first) = first.filter(|first| *first != genesis) {
-        return Err(ResumeError::Genesis { actual: first, pinned: genesis });
+        return Err(RollbackError::Genesis { actual: first, pinned: genesis });
     }
-    let governance = content.governance.ok_or(ResumeError::Unknown(resumption.from))?;
-    certificate.check(&governance, resumption.from)?;
-    // The copy may contain a later resumption than the journal, if this signer followed the resumed
+    let governance = content.governance.ok_or(RollbackError::Unknown(rollback.from))?;
+    certificate.check(&governance, rollback.from)?;
+    // The copy may contain a later rollback than the journal, if this signer followed the rolled-back
     // log without a certificate.
-    if resumption.number <= content.last_number {
-        return Err(ResumeError::Number { number: resumption.number, last: content.last_number });
+    if rollback.number <= content.last_number {
+        return Err(RollbackError::Number { number: rollback.number, last: content.last_number });
     }
     // Entries that the certificate doesn't name must not be cut off, because this signer may be the
     // only one that has them.
-    let is_other_history = content.abandoned.is_some_and(|head| head != resumption.abandoned);
-    if is_other_history || content.last.position > resumption.abandoned.position {
-        return Err(ResumeError::Further(content.last));
+    let is_other_history = content.abandoned.is_some_and(|head| head != rollback.abandoned);
+    if is_other_history || content.last.position > rollback.abandoned.position {
+        return Err(RollbackError::Further(content.last));
     }
     Ok(())
 }
@@ -131,15 +131,15 @@ fn check_certificate(
 /// Removes the abandoned entries, unless the log was already continued.
 pub(crate) fn finish(
     copy: &Path,
-    certificate: &LogResumed,
+    certificate: &LogRolledBack,
     acknowledged: Head,
 ) -> Result<u64, LogCopyError> {
-    let from = certificate.resumption.from;
+    let from = certificate.rollback.from;
     if acknowledged.position > from.position {
         return Ok(0);
     }
     let event = GovernanceEvent::from(certificate.clone()).into();
-    let command = Command::ResumeLog(certificate.clone());
+    let command = Command::RollBackLog(certificate.clone());
     let continued =
         RecordedEntry::payload(&command, &[(Stream::Governance, event)]).unwrap_or_default();
     let cut = LogCopy::truncate(copy, from.position, &continued)?;

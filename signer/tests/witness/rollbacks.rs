@@ -1,20 +1,20 @@
-//! Tests how a signer resumes an earlier state of the log with a quorum's certificate. A signer
+//! Tests how a signer rolls back to an earlier state of the log with a quorum's certificate. A signer
 //! that has read entries which the server lost would take the log's new entries for a fork. The
-//! certificate makes it give up the lost ones. Each resumption has a number, which becomes a part
+//! certificate makes it give up the lost ones. Each rollback has a number, which becomes a part
 //! of the log's name, so that cosignatures of the abandoned history don't count any more.
 
 use std::fs;
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Head, Position, TransferId,
-    governance::LogResumed,
+    governance::LogRolledBack,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{
     consumption::{Consumptions, JournalRecord},
     journal::Journal,
-    resumption::{ResumeError, resume},
+    rollback::{RollbackError, roll_back},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
@@ -23,8 +23,8 @@ use crate::{home::*, steps::Steps as _};
 
 /// A signer has read and cosigned the whole log, and stopped. Then the server was restored from a
 /// backup that lacks the last three entries. Returns the restored log, and the certificate to
-/// resume it.
-fn restored() -> (SignerHome, TestLedger, LogResumed) {
+/// roll it back.
+fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);
     let from = home.ledger.size();
@@ -37,8 +37,8 @@ fn restored() -> (SignerHome, TestLedger, LogResumed) {
     (home, old, certificate)
 }
 
-fn resumed(home: &SignerHome, certificate: &LogResumed) -> Result<u64, ResumeError> {
-    resume(home.directory(), home.genesis(), certificate)
+fn rolled_back(home: &SignerHome, certificate: &LogRolledBack) -> Result<u64, RollbackError> {
+    roll_back(home.directory(), home.genesis(), certificate)
 }
 
 #[test]
@@ -56,27 +56,27 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
         SignerResponse::WitnessConflict { size: home.ledger.size() }
     );
     // The certificate can't be applied while the signer runs.
-    assert!(matches!(resumed(&home, &certificate), Err(ResumeError::Journal(_))));
+    assert!(matches!(rolled_back(&home, &certificate), Err(RollbackError::Journal(_))));
 }
 
 #[test]
-fn a_log_resumes_where_its_quorum_decided() {
+fn a_log_rolls_back_to_where_its_quorum_decided() {
     let (home, mut ledger, certificate) = restored();
-    assert!(resumed(&home, &certificate).unwrap() > 0);
+    assert!(rolled_back(&home, &certificate).unwrap() > 0);
     assert_eq!(
-        resumed(&home, &certificate).unwrap(),
+        rolled_back(&home, &certificate).unwrap(),
         0,
         "the same certificate again changes nothing"
     );
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
-    // The resumption itself must be the next entry.
-    refused(&push(&signer, &home.ledger), ErrorCode::LogResumption);
+    // The rollback itself must be the next entry.
+    refused(&push(&signer, &home.ledger), ErrorCode::LogRollback);
     let mut other = ledger.clone();
     other.grow(1);
-    refused(&push(&signer, &other), ErrorCode::LogResumption);
+    refused(&push(&signer, &other), ErrorCode::LogRollback);
     refused(&ask(&signer, &ledger.cosign(0)), ErrorCode::SignerLogBehind);
-    ledger.run(Command::ResumeLog(certificate));
+    ledger.run(Command::RollBackLog(certificate));
     let key = ledger.request_key(home.me);
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
@@ -96,10 +96,10 @@ fn a_log_resumes_where_its_quorum_decided() {
 }
 
 #[test]
-fn a_second_resumption_follows_the_first() {
+fn a_second_rollback_follows_the_first() {
     let (home, mut ledger, certificate) = restored();
-    resumed(&home, &certificate).unwrap();
-    ledger.run(Command::ResumeLog(certificate.clone()));
+    rolled_back(&home, &certificate).unwrap();
+    ledger.run(Command::RollBackLog(certificate.clone()));
     ledger.grow(1);
     let from = ledger.size();
     let mut given_up = ledger.clone();
@@ -109,15 +109,15 @@ fn a_second_resumption_follows_the_first() {
     signer.close().unwrap();
     drop(signer);
     assert!(
-        matches!(resumed(&home, &certificate), Ok(0)),
-        "the first resumption is already recorded"
+        matches!(rolled_back(&home, &certificate), Ok(0)),
+        "the first rollback is already recorded"
     );
     let second = given_up.rollback(from, given_up.state.head);
-    assert!(resumed(&home, &second).unwrap() > 0);
+    assert!(rolled_back(&home, &second).unwrap() > 0);
     let mut ledger = given_up.rewound(from);
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
-    ledger.run(Command::ResumeLog(second));
+    ledger.run(Command::RollBackLog(second));
     follow(&signer, &ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
     let origin = ledger.state.governance.in_force().unwrap().origin();
@@ -125,21 +125,24 @@ fn a_second_resumption_follows_the_first() {
 }
 
 #[test]
-fn the_number_of_an_abandoned_resumption_is_not_reused() {
+fn the_number_of_an_abandoned_rollback_is_not_reused() {
     let (home, ledger, certificate) = restored();
-    resumed(&home, &certificate).unwrap();
+    rolled_back(&home, &certificate).unwrap();
     let mut second = ledger.clone();
-    second.run(Command::ResumeLog(certificate));
+    second.run(Command::RollBackLog(certificate));
     second.grow(1);
     drop(home.reader_of(&second));
-    // Resumes before the first resumption, so the log there has no record of one.
+    // Rolls back to before the first rollback, so the log there has no record of one.
     let from = ledger.size() - 1;
     let again = ledger.rollback(from, second.state.head);
-    assert!(matches!(resumed(&home, &again), Err(ResumeError::Number { number: 1, last: 1 })));
+    assert!(matches!(
+        rolled_back(&home, &again),
+        Err(RollbackError::Number { number: 1, last: 1 })
+    ));
     let next = ledger.numbered_rollback(2, from, second.state.head);
-    assert!(resumed(&home, &next).unwrap() > 0);
+    assert!(rolled_back(&home, &next).unwrap() > 0);
     let mut ledger = ledger.rewound(from);
-    ledger.run(Command::ResumeLog(next));
+    ledger.run(Command::RollBackLog(next));
     let signer = home.reader_of(&ledger);
     cosigned(ask(&signer, &ledger.cosign(0)));
 }
@@ -148,16 +151,16 @@ fn the_number_of_an_abandoned_resumption_is_not_reused() {
 fn a_forged_certificate_changes_nothing() {
     let (home, ledger, certificate) = restored();
     let before = fs::read(home.copy()).unwrap();
-    let check_refused = |change: &dyn Fn(&mut LogResumed)| {
+    let check_refused = |change: &dyn Fn(&mut LogRolledBack)| {
         let mut forged = certificate.clone();
         change(&mut forged);
-        assert!(resumed(&home, &forged).is_err(), "{forged:?}");
+        assert!(rolled_back(&home, &forged).is_err(), "{forged:?}");
     };
     check_refused(&|c| drop(c.signatures.pop()));
     check_refused(&|c| c.signatures[1] = c.signatures[0].clone());
-    check_refused(&|c| c.resumption.number = 2);
-    check_refused(&|c| c.resumption.abandoned.position = Position::LAST);
-    check_refused(&|c| c.resumption.from.leaf = Digest([1; 32]));
+    check_refused(&|c| c.rollback.number = 2);
+    check_refused(&|c| c.rollback.abandoned.position = Position::LAST);
+    check_refused(&|c| c.rollback.from.leaf = Digest([1; 32]));
     let end = home.ledger.state.head;
     let ahead = Head { position: Position::LAST, leaf: Digest([3; 32]) };
     let cases = [
@@ -168,24 +171,24 @@ fn a_forged_certificate_changes_nothing() {
         home.ledger.rollback(ledger.size(), Head { leaf: Digest([3; 32]), ..end }),
     ];
     for signed in cases {
-        let error = resumed(&home, &signed).unwrap_err();
-        assert!(matches!(error, ResumeError::Further(_)), "{error}");
+        let error = rolled_back(&home, &signed).unwrap_err();
+        assert!(matches!(error, RollbackError::Further(_)), "{error}");
     }
     let mut other = ledger.clone();
     other.grow(1);
     let stranger = other.rollback(other.size(), ahead);
-    assert!(matches!(resumed(&home, &stranger), Err(ResumeError::Unknown(_))));
-    let elsewhere = resume(home.directory(), Digest([1; 32]), &certificate);
-    assert!(matches!(elsewhere, Err(ResumeError::Genesis { .. })));
+    assert!(matches!(rolled_back(&home, &stranger), Err(RollbackError::Unknown(_))));
+    let elsewhere = roll_back(home.directory(), Digest([1; 32]), &certificate);
+    assert!(matches!(elsewhere, Err(RollbackError::Genesis { .. })));
     assert_eq!(fs::read(home.copy()).unwrap(), before);
     assert_eq!(head(&home.try_open().unwrap()), end);
 }
 
 #[test]
-fn a_resumption_that_crashed_is_completed_at_the_start() {
+fn a_rollback_that_crashed_is_completed_at_the_start() {
     let (home, mut ledger, certificate) = restored();
     let whole = fs::read(home.copy()).unwrap();
-    resumed(&home, &certificate).unwrap();
+    rolled_back(&home, &certificate).unwrap();
     let cut = fs::read(home.copy()).unwrap();
     assert!(whole.starts_with(&cut) && whole.len() > cut.len());
     // The journal has the certificate, but the copy of the log was not cut yet.
@@ -193,9 +196,9 @@ fn a_resumption_that_crashed_is_completed_at_the_start() {
     let signer = home.try_open().unwrap();
     assert_eq!(head(&signer), ledger.state.head);
     assert_eq!(fs::read(home.copy()).unwrap(), cut);
-    // The process was killed after it stored the resumption's entry, and before the journal
+    // The process was killed after it stored the rollback's entry, and before the journal
     // recorded the new head.
-    ledger.run(Command::ResumeLog(certificate.clone()));
+    ledger.run(Command::RollBackLog(certificate.clone()));
     follow(&signer, &ledger);
     drop(signer);
     let last = ledger.wire_entries().pop().unwrap();
@@ -208,14 +211,14 @@ fn a_resumption_that_crashed_is_completed_at_the_start() {
 }
 
 #[test]
-fn abstentions_survive_a_resumption() {
+fn abstentions_survive_a_rollback() {
     let (home, _, certificate) = restored();
     let journal = home.directory().join("journal");
     let transfer = TransferId(Uuid::from_u128(7));
     let consumptions = Consumptions::open(&journal).unwrap();
     consumptions.abstain(transfer).unwrap();
     drop(consumptions);
-    resumed(&home, &certificate).unwrap();
+    rolled_back(&home, &certificate).unwrap();
     home.try_open().unwrap();
     Consumptions::open(&journal).unwrap().abstain(transfer).unwrap();
     let records = Journal::open::<JournalRecord>(&journal).unwrap().records;
@@ -236,31 +239,32 @@ fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
     let certificate = home.ledger.rollback(home.ledger.size(), gone);
-    home.ledger.run(Command::ResumeLog(certificate));
+    home.ledger.run(Command::RollBackLog(certificate));
     follow(&signer, &home.ledger);
     cosigned(ask(&signer, &home.ledger.cosign(0)));
 }
 
 #[test]
-fn the_number_of_a_resumption_from_the_log_is_not_reused() {
+fn the_number_of_a_rollback_from_the_log_is_not_reused() {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);
     drop(home.reader());
     let before = home.ledger.size() - 1;
     let end = home.ledger.size();
     let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
-    home.ledger.run(Command::ResumeLog(home.ledger.rollback(end, gone)));
+    home.ledger.run(Command::RollBackLog(home.ledger.rollback(end, gone)));
     home.ledger.grow(1);
     let signer = home.reader();
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     drop(signer);
-    // The resumed log has no record of a resumption. Its next number would be 1, under which this
+    // The rolled-back log has no record of a rollback. Its next number would be 1, under which this
     // signer has already cosigned another history.
     let again = home.ledger.numbered_rollback(1, before, home.ledger.state.head);
-    let error = resumed(&home, &again).unwrap_err();
-    assert!(matches!(error, ResumeError::Number { number: 1, last: 1 }), "{error}");
+    let error = rolled_back(&home, &again).unwrap_err();
+    assert!(matches!(error, RollbackError::Number { number: 1, last: 1 }), "{error}");
     assert!(
-        resumed(&home, &home.ledger.numbered_rollback(2, before, home.ledger.state.head)).unwrap()
+        rolled_back(&home, &home.ledger.numbered_rollback(2, before, home.ledger.state.head))
+            .unwrap()
             > 0
     );
 }

@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2154
 # Part of `check`: a week of an exchange, during which it updates to the next release, goes back, updates again, and
-# approves the next edition. The packages of that release are in the folder `next` of the packages. Prints a diary.
+# approves the next protocol version. The packages of that release are in the folder `next` of the packages. Prints a diary.
 
 demo=/usr/lib/strongroom-demo
 day=0
-# The next edition of tests/releases/next-edition.patch refuses a label of this length.
+# The next protocol version of tests/releases/next-protocol-version.patch refuses a label of this length.
 long_label='a label with more than thirty letters'
 
 diary() { echo "DIARY day $day: $*"; }
@@ -170,17 +170,17 @@ switch_to() {
   done
 }
 
-propose_edition() { post proposals "{\"subject\":{\"people\":{\"change-edition\":{\"edition\":$next_edition}}}}"; }
+propose_protocol_version() { post proposals "{\"subject\":{\"people\":{\"change-protocol-version\":{\"protocol_version\":$next_protocol_version}}}}"; }
 
-edition_in_force() { api governance | tail -n 1 | field edition; }
+protocol_version_in_force() { api governance | tail -n 1 | field protocol_version; }
 
-has_next_edition() { [ "$(edition_in_force)" = "$next_edition" ]; }
+has_next_protocol_version() { [ "$(protocol_version_in_force)" = "$next_protocol_version" ]; }
 
-edition_is_refused() {
+protocol_version_is_refused() {
   local answer
-  answer=$(propose_edition)
-  [ "$(field rule <<<"$answer")" = edition ] || die "edition $next_edition was not refused: $answer"
-  diary "edition $next_edition is refused: $(field detail <<<"$answer")"
+  answer=$(propose_protocol_version)
+  [ "$(field rule <<<"$answer")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $answer"
+  diary "protocol version $next_protocol_version is refused: $(field detail <<<"$answer")"
 }
 
 give_long_label() { post labels "{\"labelled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
@@ -206,47 +206,47 @@ open_exchange() {
 }
 
 rehearse() {
-  local proposal next_edition
+  local proposal next_protocol_version
   open_exchange
-  # The old release has initialized the log with the newest edition that it knows.
-  next_edition=$(($(edition_in_force) + 1))
+  # The old release has initialized the log with the newest protocol version that it knows.
+  next_protocol_version=$(($(protocol_version_in_force) + 1))
   next_morning; trade
   give_long_label | grep -v '"rule"' >/dev/null
-  edition_is_refused
+  protocol_version_is_refused
 
   next_morning; switch_to /packages/next zurich-1 zurich-2; trade
 
   next_morning; switch_to /packages/next geneva-1 server exchange; trade
-  edition_is_refused
+  protocol_version_is_refused
 
   next_morning; switch_to /packages/next geneva-2; trade
   give_long_label | grep -v '"rule"' >/dev/null
   diary 'all programs know the new rule, but the old one is still in force'
 
-  # The way back stays open while people decide about the edition.
+  # The way back stays open while people decide about the protocol version.
   next_morning
-  proposal=$(propose_edition | field proposal)
+  proposal=$(propose_protocol_version | field proposal)
   on ben "strongroom approve $proposal --yes" >/dev/null
   switch_to /packages server exchange "${signers[@]}"
-  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun edition $next_edition"
-  diary "went back while edition $next_edition had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
+  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun protocol version $next_protocol_version"
+  diary "went back while protocol version $next_protocol_version had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
   trade
   diary "the old audit tool: $(audit /packages | tail -n 1)"
 
   next_morning; switch_to /packages/next "${signers[@]}" server exchange; trade
 
   next_morning
-  agree "$(propose_edition | field proposal)"
-  wait_until "the governance configuration shows edition $next_edition" has_next_edition
-  diary "edition $next_edition is approved. A long label gets this answer: $(give_long_label)"
+  agree "$(propose_protocol_version | field proposal)"
+  wait_until "the governance configuration shows protocol version $next_protocol_version" has_next_protocol_version
+  diary "protocol version $next_protocol_version is approved. A long label gets this answer: $(give_long_label)"
   trade
   audit /packages/next >"$work/audit"
   diary "the new audit tool: $(tail -n 1 "$work/audit")"
-  ! audit /packages >"$work/audit" || die "the old audit tool accepts edition $next_edition"
+  ! audit /packages >"$work/audit" || die "the old audit tool accepts protocol version $next_protocol_version"
   diary "the old audit tool: $(grep -m1 'needs release' "$work/audit")"
 
   on geneva-2 'apt-get install --allow-downgrades /packages/strongroom-signer_*.deb' >/dev/null
-  wait_until 'the old signer names the release that it needs' on geneva-2 "journalctl -u strongroom-signer | grep 'needs release $next_edition.0'"
+  wait_until 'the old signer names the release that it needs' on geneva-2 "journalctl -u strongroom-signer | grep 'needs release $next_protocol_version.0'"
   switch_to /packages/next geneva-2
   diary 'an old signer named the release that it needs, and went on after its update'
   destroy_machines

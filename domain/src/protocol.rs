@@ -169,8 +169,8 @@ pub enum SignerResponse {
         now: Timestamp,
         /// The version of the signer's program. It is only shown to people.
         version: String,
-        /// The newest edition of the log that this program knows.
-        edition: u32,
+        /// The newest protocol version of the log that this program knows.
+        protocol_version: u32,
         /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
         free_bytes: Option<u64>,
         /// Only in the answer to [`SignerRequest::Status`], once the signer has read the log's first entry.

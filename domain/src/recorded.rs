@@ -2,7 +2,7 @@
 
 use crate::{
     Command, DecodeError, Event, Stream,
-    governance::{UnknownEdition, check_edition_is_known},
+    governance::{UnknownProtocolVersion, check_protocol_version_is_known},
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
@@ -49,7 +49,7 @@ pub enum Unreadable {
     #[error(transparent)]
     Event(#[from] DecodeError),
     #[error(transparent)]
-    Edition(#[from] UnknownEdition),
+    ProtocolVersion(#[from] UnknownProtocolVersion),
     /// This build can read the payload, but would write it differently. Then one decision could have two hashes.
     #[error("the payload is not written as this build writes it")]
     Spelling,
@@ -117,7 +117,7 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
         serde_json::from_slice(command).map_err(|error| Unreadable::Command(error.to_string()))?;
     let events = elements.zip(1..).map(|(element, number)| decode_event(element, number));
     let events = events.collect::<Result<Vec<_>, _>>()?;
-    check_edition_is_known(&events)?;
+    check_protocol_version_is_known(&events)?;
     let is_canonical =
         RecordedEntry::payload(&command, &events).is_ok_and(|written| written == bytes);
     if is_canonical { Ok((command, events)) } else { Err(Unreadable::Spelling) }

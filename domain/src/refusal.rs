@@ -73,8 +73,8 @@ rules! {
     /// The change of people, machines or quorums would change nothing, or names somebody
     /// unknown.
     PeopleChange = "people-change",
-    /// The log has this edition or a later one already, or a program is too old for it.
-    Edition = "edition",
+    /// The log has this protocol version or a later one already, or a program is too old for it.
+    ProtocolVersion = "protocol-version",
     /// An approved policy still waits for its delay, or an officer vetoed it.
     PolicyDelay = "policy-delay",
     /// An officer alone can only put a stricter policy in force, and this one is not.

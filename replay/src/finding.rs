@@ -152,7 +152,7 @@ impl From<ChainError> for Finding {
 impl From<UnreadableEntry> for Finding {
     fn from(error: UnreadableEntry) -> Self {
         let fault = match &error.reason {
-            Unreadable::Event(DecodeError::Unknown { .. }) | Unreadable::Edition(_) => {
+            Unreadable::Event(DecodeError::Unknown { .. }) | Unreadable::ProtocolVersion(_) => {
                 Fault::UnknownVersion
             }
             // This is how `serde` reports a command that a newer program added.

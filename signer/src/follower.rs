@@ -556,7 +556,7 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
         Unreadable::Command(_)
             | Unreadable::Shape { .. }
             | Unreadable::Event(_)
-            | Unreadable::Edition(_)
+            | Unreadable::ProtocolVersion(_)
     );
     let rule =
         if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };

@@ -570,7 +570,7 @@ fn the_review_of_threshold_ecdsa_is_up_to_date() {
 #[test]
 fn the_patch_for_the_upgrade_rehearsal_applies() {
     let output = Command::new("git")
-        .args(["apply", "--check", "tests/releases/next-edition.patch"])
+        .args(["apply", "--check", "tests/releases/next-protocol-version.patch"])
         .current_dir(root())
         .output()
         .unwrap();

@@ -345,11 +345,12 @@ impl Application {
         signed: SignedAnswer,
     ) -> Result<views::Answered, Failure> {
         let SignedAnswer { answer, approver, key, evidence } = signed;
-        // An older release may have been installed again since the edition was proposed.
+        // An older release may have been installed again since the protocol version was proposed.
         if answer == Answer::Approve
-            && let Some(edition) = self.bus().read(|state| proposed_edition(state, proposal))
+            && let Some(protocol_version) =
+                self.bus().read(|state| proposed_protocol_version(state, proposal))
         {
-            self.0.parts.signers.check_edition(edition)?;
+            self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
         let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
         let response = json!({
@@ -475,9 +476,11 @@ impl Application {
     }
 }
 
-/// Returns the edition that an open proposal would begin.
-fn proposed_edition(state: &State, proposal: ProposalId) -> Option<u32> {
+/// Returns the protocol version that an open proposal would begin.
+fn proposed_protocol_version(state: &State, proposal: ProposalId) -> Option<u32> {
     let subject = &state.proposals.get(&proposal)?.answers()?.opened.subject;
-    let Subject::People(PeopleChange::ChangeEdition { edition }) = subject else { return None };
-    Some(*edition)
+    let Subject::People(PeopleChange::ChangeProtocolVersion { protocol_version }) = subject else {
+        return None;
+    };
+    Some(*protocol_version)
 }

@@ -107,8 +107,8 @@ impl Application {
             canonicalise(policy)?;
             self.check_new_tokens(policy).await?;
         }
-        if let Subject::People(PeopleChange::ChangeEdition { edition }) = subject {
-            self.0.parts.signers.check_edition(edition)?;
+        if let Subject::People(PeopleChange::ChangeProtocolVersion { protocol_version }) = subject {
+            self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
         if let Subject::Withhold(withhold) = &mut subject {
             let address = parse_address(self.network_of(withhold.deposit)?, withhold.to.as_str());

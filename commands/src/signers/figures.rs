@@ -8,7 +8,7 @@ use std::{
 };
 use strongroom_domain::{
     ErrorCode, Refusal, SignerId, Timestamp, TransferId, check_trusted,
-    governance::{NEWEST_EDITION, UnknownEdition},
+    governance::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion},
     protocol::{SessionPurpose, SignerRequest},
 };
 
@@ -21,17 +21,17 @@ const MAX_RECENT_ORDERS: usize = 10_000;
 pub struct SignerStats {
     /// Only letters, digits, `.`, `-` and `+`.
     pub version: String,
-    /// The newest edition of the log that it knows.
-    pub edition: u32,
+    /// The newest protocol version of the log that it knows.
+    pub protocol_version: u32,
     pub free_bytes: Option<u64>,
 }
 
 impl SignerStats {
     /// Drops other characters from the version, with which a malicious signer could add lines to the metrics.
-    pub(super) fn new(version: &str, edition: u32, free_bytes: Option<u64>) -> Self {
+    pub(super) fn new(version: &str, protocol_version: u32, free_bytes: Option<u64>) -> Self {
         let is_harmless = |sign: &char| sign.is_ascii_alphanumeric() || ".-+".contains(*sign);
         let version = version.chars().filter(is_harmless).take(MAX_VERSION_CHARS).collect();
-        Self { version, edition, free_bytes }
+        Self { version, protocol_version, free_bytes }
     }
 }
 
@@ -61,11 +61,11 @@ impl Signers {
         figures.collect()
     }
 
-    /// Refuses an edition unless this server and each signer that it can ask know it, because one that doesn't would stop.
-    /// A quarantined signer isn't asked, so that a stolen one can't keep the log in an old edition.
-    pub fn check_edition(&self, edition: u32) -> Result<(), Refusal> {
-        if edition > NEWEST_EDITION {
-            return Err(UnknownEdition(edition).into());
+    /// Refuses a protocol version unless this server and each signer that it can ask know it, because one that doesn't would stop.
+    /// A quarantined signer isn't asked, so that a stolen one can't keep the log in an old protocol version.
+    pub fn check_protocol_version(&self, protocol_version: u32) -> Result<(), Refusal> {
+        if protocol_version > NEWEST_PROTOCOL_VERSION {
+            return Err(UnknownProtocolVersion(protocol_version).into());
         }
         let figures = self.figures();
         self.0.bus.read(|state| {
@@ -74,13 +74,13 @@ impl Signers {
                     continue;
                 }
                 let reason = match figures.get(id) {
-                    Some(figures) if figures.edition >= edition => continue,
-                    Some(_) => format!("update signer {id} to release {edition}.0 first"),
+                    Some(figures) if figures.protocol_version >= protocol_version => continue,
+                    Some(_) => format!("update signer {id} to release {protocol_version}.0 first"),
                     None => format!(
-                        "signer {id} doesn't say which editions it knows: connect it, or quarantine it"
+                        "signer {id} doesn't say which protocol versions it knows: connect it, or quarantine it"
                     ),
                 };
-                return Err(Refusal::new(ErrorCode::Edition, reason));
+                return Err(Refusal::new(ErrorCode::ProtocolVersion, reason));
             }
             Ok(())
         })

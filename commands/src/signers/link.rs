@@ -106,8 +106,8 @@ impl Link {
         let reply = serde_json::from_slice(&body);
         let reply: SignerResponse =
             reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
-        if let SignerResponse::Status { version, edition, free_bytes, .. } = &reply {
-            let figures = SignerStats::new(version, *edition, *free_bytes);
+        if let SignerResponse::Status { version, protocol_version, free_bytes, .. } = &reply {
+            let figures = SignerStats::new(version, *protocol_version, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
         }
         Ok(reply)

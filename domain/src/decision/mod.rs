@@ -83,7 +83,7 @@ pub fn decide(
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
     let events = batch::with_members(state, events_of(state, command, now)?)?.0;
-    crate::governance::check_edition_is_known(&events)?;
+    crate::governance::check_protocol_version_is_known(&events)?;
     Ok(events)
 }
 

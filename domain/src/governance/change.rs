@@ -1,4 +1,4 @@
-//! Changes of people, machines, quorums, witnesses, programs, the log's keys and its edition. A change is made to a copy
+//! Changes of people, machines, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
 //! of the governance configuration first, and refused if that would be invalid, for example because too few people
 //! could approve something. `quorums.rs` says who must approve changes.
 
@@ -57,9 +57,9 @@ pub enum PeopleChange {
         log_key: Bytes,
         log_key_ml_dsa_44: Bytes,
     },
-    /// Puts the rules of a later edition in force, from the next entry on.
-    ChangeEdition {
-        edition: u32,
+    /// Puts the rules of a later protocol version in force, from the next entry on.
+    ChangeProtocolVersion {
+        protocol_version: u32,
     },
 }
 
@@ -78,7 +78,7 @@ impl PeopleChange {
             Self::ChangeWitnesses(_) => "change-witnesses",
             Self::ChangePrograms { .. } => "change-programs",
             Self::ChangeLogKeys { .. } => "change-log-keys",
-            Self::ChangeEdition { .. } => "change-edition",
+            Self::ChangeProtocolVersion { .. } => "change-protocol-version",
         }
     }
 
@@ -97,7 +97,7 @@ impl PeopleChange {
             | Self::ChangeWitnesses(_)
             | Self::ChangePrograms { .. }
             | Self::ChangeLogKeys { .. }
-            | Self::ChangeEdition { .. } => None,
+            | Self::ChangeProtocolVersion { .. } => None,
         }
     }
 }
@@ -181,7 +181,9 @@ impl ActiveGovernance {
                 }
                 self.witnessing = witnessing.clone();
             }
-            PeopleChange::ChangeEdition { edition } => self.change_edition(*edition)?,
+            PeopleChange::ChangeProtocolVersion { protocol_version } => {
+                self.change_protocol_version(*protocol_version)?
+            }
             PeopleChange::ChangePrograms { programs } => self.change_programs(programs)?,
             PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;

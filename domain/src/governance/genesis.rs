@@ -28,8 +28,8 @@ pub struct GenesisSignature {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GovernanceConfig {
-    /// The edition of the rules with which the log begins, counted from 1.
-    pub edition: u32,
+    /// The protocol version with which the log begins, counted from 1.
+    pub protocol_version: u32,
     pub log: LogId,
     /// The institution's name for the log.
     pub name: Label,
@@ -50,8 +50,8 @@ impl GovernanceConfig {
     /// valid.
     pub fn check(&self) -> Result<(), Refusal> {
         let twice = |what: &str| invalid(format!("a {what} is named twice"));
-        if self.edition == 0 {
-            return invalid("editions are counted from 1");
+        if self.protocol_version == 0 {
+            return invalid("protocol versions are counted from 1");
         }
         if self.policy.version != 1 {
             return invalid("the governance configuration's policy must have version 1");
@@ -105,7 +105,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             on_network.insert(destination.address.clone(), Timestamp::from_micros(0));
         }
         Self {
-            edition: governance.edition,
+            protocol_version: governance.protocol_version,
             log: governance.log,
             log_key: governance.log_key.clone(),
             log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),

@@ -3,11 +3,11 @@
 
 mod card;
 mod change;
-mod edition;
 mod event;
 mod genesis;
 mod machine;
 mod person;
+mod protocol_version;
 mod quorums;
 mod rights;
 mod rollback;
@@ -16,12 +16,12 @@ mod witnessing;
 
 pub use card::{LogPin, TlsPublicKey, card_digits};
 pub use change::PeopleChange;
-pub(crate) use edition::check_edition_is_known;
-pub use edition::{NEWEST_EDITION, UnknownEdition};
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
 pub use machine::{ServiceAccount, ServiceAccountSignature};
 pub use person::{Person, Role};
+pub(crate) use protocol_version::check_protocol_version_is_known;
+pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
 pub use signers::{Enrolment, SignerChange, SignerConnectivity};
@@ -46,8 +46,8 @@ pub struct Governance(Option<ActiveGovernance>);
 /// The current content of an initialized governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveGovernance {
-    /// The edition of the rules by which the next entry is decided.
-    pub edition: u32,
+    /// The protocol version by which the next entry is decided.
+    pub protocol_version: u32,
     pub log: LogId,
     /// The Ed25519 public key with which the log signs its checkpoints.
     pub log_key: Bytes,

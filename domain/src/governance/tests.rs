@@ -53,7 +53,7 @@ fn initialized() -> Initialized {
     let two = || vec![Requirement { approvals: 2, group: label("board") }];
     Initialized {
         governance: Box::new(GovernanceConfig {
-            edition: 1,
+            protocol_version: 1,
             log: LogId(Uuid::from_u128(3)),
             name: label("house"),
             log_key: Bytes::default(),
@@ -97,20 +97,21 @@ fn a_new_policy_has_the_next_version() {
         .then_refused(ErrorCode::PolicyInvalid);
 }
 
-/// This build knows only one edition, so `scripts/rehearse` tests the whole upgrade against a patched build.
+/// This build knows only one protocol version, so `scripts/rehearse` tests the whole upgrade against a patched build.
 #[test]
-fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
-    let to_edition = |edition| PeopleChange::ChangeEdition { edition };
+fn a_changed_protocol_version_is_in_force_and_cannot_be_lowered() {
+    let to_protocol_version =
+        |protocol_version| PeopleChange::ChangeProtocolVersion { protocol_version };
     let proposal = ProposalId(Uuid::from_u128(4));
-    let upgraded = PeopleChanged { proposal, change: to_edition(2) };
+    let upgraded = PeopleChanged { proposal, change: to_protocol_version(2) };
     let governance = given::<Governance>([initialized().into(), upgraded.into()]);
     let mut in_force =
         governance.is().in_force().expect("an initialized governance configuration").clone();
-    assert_eq!(in_force.edition, 2);
-    for edition in [1, 2] {
+    assert_eq!(in_force.protocol_version, 2);
+    for protocol_version in [1, 2] {
         assert_eq!(
-            in_force.change_edition(edition).map_err(|error| error.rule),
-            Err(ErrorCode::Edition)
+            in_force.change_protocol_version(protocol_version).map_err(|error| error.rule),
+            Err(ErrorCode::ProtocolVersion)
         );
     }
 }

@@ -62,7 +62,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         program: false,
     };
     let in_force = ActiveGovernance {
-        edition: 1,
+        protocol_version: 1,
         log: LogId(Uuid::from_u128(7)),
         log_key: Bytes::default(),
         log_key_ml_dsa_44: Bytes::default(),

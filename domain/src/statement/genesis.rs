@@ -13,12 +13,12 @@ use crate::{
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
 pub fn genesis(governance: &GovernanceConfig) -> String {
     let log = phrase!("{} ({})", governance.log, governance.name);
-    let edition = governance.edition;
+    let protocol_version = governance.protocol_version;
     Message::titled("Strongroom genesis statement, version 1")
         .line(phrase!(
-            "I agree to initialize the log {} under the rules of edition {}, with keys",
+            "I agree to initialize the log {} under protocol version {}, with keys",
             log,
-            edition
+            protocol_version
         ))
         .line(phrase!("  ed25519 {}", governance.log_key))
         .line(phrase!(

@@ -10,8 +10,8 @@ use strongroom_domain::{
     approval_key::ApprovalKey,
     governance::{
         Enrolment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
-        ML_DSA_44_KEY_BYTES, NEWEST_EDITION, OutsideWitness, Person, Role, SignerConnectivity,
-        WitnessAlgorithm, Witnessing,
+        ML_DSA_44_KEY_BYTES, NEWEST_PROTOCOL_VERSION, OutsideWitness, Person, Role,
+        SignerConnectivity, WitnessAlgorithm, Witnessing,
     },
     policy::{
         Approvals, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, RuleEffect,
@@ -136,7 +136,7 @@ pub fn simulated_signer(n: u8) -> Enrolment {
 /// The configuration in the domain's golden files. Its ML-DSA keys are placeholders, so its log can't have checkpoints.
 pub fn governance() -> GovernanceConfig {
     GovernanceConfig {
-        edition: 1,
+        protocol_version: 1,
         log: LOG,
         name: label("test-house"),
         log_key: public(&key_of(LOG.0)),
@@ -181,7 +181,7 @@ pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> Go
     base.people.extend(KEY_CUSTODIANS.map(|id| person(id, &[Role::KeyCustodian], &[])));
     base.witnessing.outside.clear();
     GovernanceConfig {
-        edition: NEWEST_EDITION,
+        protocol_version: NEWEST_PROTOCOL_VERSION,
         log,
         log_key,
         log_key_ml_dsa_44,

@@ -8,7 +8,7 @@ use strongroom_domain::{
     Command, Event, ProposalId, RecordedEntry, Stream, Timestamp,
     audit::{VerifiedState, Violation},
     decide,
-    governance::NEWEST_EDITION,
+    governance::NEWEST_PROTOCOL_VERSION,
 };
 use uuid::Uuid;
 
@@ -176,9 +176,11 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
         others.push(with(&[(elsewhere, event.clone())]));
         let fields = serde_json::from_slice(&event.encode().unwrap()).unwrap();
         for (path, changed) in changes(&fields, "") {
-            // Nobody can even read an entry with a later edition, as a test in `golden.rs` shows.
-            let edition = changed["governance"]["edition"].as_u64();
-            if path.ends_with("edition") && edition > Some(NEWEST_EDITION.into()) {
+            // Nobody can even read an entry with a later protocol version, as a test in `golden.rs` shows.
+            let protocol_version = changed["governance"]["protocol_version"].as_u64();
+            if path.ends_with("protocol_version")
+                && protocol_version > Some(NEWEST_PROTOCOL_VERSION.into())
+            {
                 continue;
             }
             let changed = Event::decode(event.kind(), changed.to_string().as_bytes());

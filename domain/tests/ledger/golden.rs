@@ -1,5 +1,5 @@
 //! Compares commands and events of every type with the golden files, byte for byte. A difference
-//! means that the format of the log has changed; `docs/develop/editions.md` explains how to regenerate the files.
+//! means that the format of the log has changed; `docs/develop/protocol-versions.md` explains how to regenerate the files.
 
 use crate::{commands::*, fixed, institution::*, ledger::*, names::*};
 use proptest::prelude::*;
@@ -325,12 +325,13 @@ fn a_map_that_names_a_key_twice_is_refused() {
 }
 
 #[test]
-fn the_entry_that_begins_an_unknown_edition_is_unreadable() {
+fn the_entry_that_begins_an_unknown_protocol_version_is_unreadable() {
     let text = String::from_utf8(stored("governance.initialized")).unwrap();
-    let initialized = text.replacen("\"edition\":1", "\"edition\":99", 1);
+    let initialized = text.replacen("\"protocol_version\":1", "\"protocol_version\":99", 1);
     let proposal = "00000000-0000-0000-0000-00000000a001";
-    let changed =
-        format!(r#"{{"proposal":"{proposal}","change":{{"change-edition":{{"edition":99}}}}}}"#);
+    let changed = format!(
+        r#"{{"proposal":"{proposal}","change":{{"change-protocol-version":{{"protocol_version":99}}}}}}"#
+    );
     for (kind, fields) in
         [("governance.initialized", initialized), ("governance.people-changed", changed)]
     {

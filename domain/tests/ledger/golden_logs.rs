@@ -11,7 +11,7 @@ use crate::{
 };
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
-    RecordedEntry, audit::VerifiedState, governance::NEWEST_EDITION, policy::EffectKind,
+    RecordedEntry, audit::VerifiedState, governance::NEWEST_PROTOCOL_VERSION, policy::EffectKind,
     proposal::Subject,
 };
 
@@ -35,11 +35,11 @@ fn logs_of_this_build() -> String {
     lines.into_values().collect()
 }
 
-/// Returns the text of each edition's file, by its name.
+/// Returns the text of each protocol version's file, by its name.
 fn stored_logs() -> BTreeMap<String, String> {
-    let name_of = |edition| format!("logs-edition-{edition}.txt");
-    if !golden(&name_of(NEWEST_EDITION)).exists() {
-        write_new(&name_of(NEWEST_EDITION), logs_of_this_build().as_bytes());
+    let name_of = |protocol_version| format!("logs-protocol-version-{protocol_version}.txt");
+    if !golden(&name_of(NEWEST_PROTOCOL_VERSION)).exists() {
+        write_new(&name_of(NEWEST_PROTOCOL_VERSION), logs_of_this_build().as_bytes());
     }
     let read = |name: String| {
         let text = fs::read_to_string(golden(&name)).unwrap_or_else(|error| {
@@ -47,7 +47,7 @@ fn stored_logs() -> BTreeMap<String, String> {
         });
         (name, text)
     };
-    (1..=NEWEST_EDITION).map(name_of).map(read).collect()
+    (1..=NEWEST_PROTOCOL_VERSION).map(name_of).map(read).collect()
 }
 
 fn audit(name: &str, text: &str) {
@@ -60,7 +60,9 @@ fn audit(name: &str, text: &str) {
         let mut audited = states.last().unwrap().clone();
         let entry = entry_with_payload(audited.head(), time.parse().unwrap(), payload.as_bytes());
         if let Err(violation) = audited.extend(&entry) {
-            panic!("{name}, line {number}: {violation}. See docs/develop/editions.md\n{payload}");
+            panic!(
+                "{name}, line {number}: {violation}. See docs/develop/protocol-versions.md\n{payload}"
+            );
         }
         states.push(audited);
     }

@@ -691,18 +691,28 @@ fn a_payment_is_bound_to_its_statement() {
 }
 
 #[test]
-fn an_edition_is_never_taken_back() {
+fn a_protocol_version_is_never_taken_back() {
     let ledger = TestLedger::with_officers();
-    refused(&ledger, PeopleChange::ChangeEdition { edition: 0 }, ErrorCode::Edition);
-    refused(&ledger, PeopleChange::ChangeEdition { edition: 1 }, ErrorCode::Edition);
+    refused(
+        &ledger,
+        PeopleChange::ChangeProtocolVersion { protocol_version: 0 },
+        ErrorCode::ProtocolVersion,
+    );
+    refused(
+        &ledger,
+        PeopleChange::ChangeProtocolVersion { protocol_version: 1 },
+        ErrorCode::ProtocolVersion,
+    );
 }
 
-/// So a release that doesn't know the edition can be installed again while people decide about it.
+/// So a release that doesn't know the protocol version can be installed again while people decide about it.
 #[test]
-fn an_unknown_edition_can_be_proposed_but_not_begun() {
+fn an_unknown_protocol_version_can_be_proposed_but_not_begun() {
     let mut ledger = TestLedger::with_officers();
-    let edition = strongroom_domain::governance::NEWEST_EDITION + 1;
-    ledger.execute(people(&ledger, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
+    let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
+    ledger
+        .execute(people(&ledger, 1, &PeopleChange::ChangeProtocolVersion { protocol_version }))
+        .unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
-    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::Edition);
+    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ProtocolVersion);
 }

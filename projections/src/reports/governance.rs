@@ -1,4 +1,4 @@
-//! The governance configuration as it was at genesis, the present edition, and the programs that signers may run now.
+//! The governance configuration as it was at genesis, the present protocol version, and the programs that signers may run now.
 
 use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
@@ -32,7 +32,7 @@ pub static GOVERNANCE: Projection = Projection {
             "The SHA-256 and name of each program that signers may run now. While there is none, \
              they may run any.",
         ),
-        Column::integer("edition", "The edition of the rules that is in force now."),
+        Column::integer("protocol_version", "The protocol version that is in force now."),
     ],
     fold,
 };
@@ -45,15 +45,15 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         rows.db().execute("UPDATE governance SET programs = ?", [json!(programs).to_string()])?;
     }
     if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = happened.event
-        && let PeopleChange::ChangeEdition { edition } = changed.change
+        && let PeopleChange::ChangeProtocolVersion { protocol_version } = changed.change
     {
-        rows.db().execute("UPDATE governance SET edition = ?", [edition])?;
+        rows.db().execute("UPDATE governance SET protocol_version = ?", [protocol_version])?;
     }
     let Event::Governance(GovernanceEvent::Initialized(initialized)) = happened.event else {
         return Ok(());
     };
     rows.insert(json!({
         "genesis": happened.head.leaf, "initialized_at": happened.time, "governance": initialized.governance,
-        "programs": {}, "edition": initialized.governance.edition,
+        "programs": {}, "protocol_version": initialized.governance.protocol_version,
     }))
 }

@@ -73,7 +73,7 @@ impl AsOf {
             // Custodians of an offline signer compare these words over the telephone, if its copy of the log ends here.
             print_line(&format!("check words   {}", check_words(&tree.root.0)));
             print_line(&format!("origin        {}", governance.origin()));
-            print_line(&format!("edition       {}", governance.edition));
+            print_line(&format!("protocol      version {}", governance.protocol_version));
             print_line(&format!("state digest  {state_digest}"));
             print_balances(&verifier);
             print_governance(governance);
@@ -126,7 +126,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         "tree": verifier.tree(),
         "state_digest": verifier.state_digest()?,
         "origin": governance.origin(),
-        "edition": governance.edition,
+        "protocol_version": governance.protocol_version,
         "accounts": accounts.collect::<Vec<_>>(),
         "ledger": ledger.collect::<Vec<_>>(),
         "assets": verifier.books().assets(),

@@ -279,7 +279,7 @@ impl Signer {
             signed_head,
             now: self.now(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            edition: strongroom_domain::governance::NEWEST_EDITION,
+            protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
             free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
             report,
         }

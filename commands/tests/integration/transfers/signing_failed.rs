@@ -78,7 +78,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             signed_head: None,
             now: Timestamp::default(),
             version: String::new(),
-            edition: 1,
+            protocol_version: 1,
             free_bytes: None,
             report: None,
         },

@@ -1,4 +1,4 @@
-//! Changes people, machines, quorums, witnesses, programs, the log's keys or its edition. Approvers read the present state and the new one.
+//! Changes people, machines, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
 
 use super::prelude::*;
 use crate::{
@@ -75,7 +75,9 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &PeopleChange)
             before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(governance), witnesses(&next))
         }
         PeopleChange::ChangePrograms { programs } => describe_programs(state, governance, programs),
-        PeopleChange::ChangeEdition { edition } => describe_edition(governance.edition, *edition),
+        PeopleChange::ChangeProtocolVersion { protocol_version } => {
+            describe_protocol_version(governance.protocol_version, *protocol_version)
+        }
         PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => before_and_after(
             "CHANGE THE KEYS THAT SIGN THE LOG",
             describe_log_keys(&governance.log_key, &governance.log_key_ml_dsa_44),
@@ -89,11 +91,12 @@ fn before_and_after(title: &'static str, before: Message, after: Message) -> Mes
     Message::default().line(title).line("today:").and(before).line("from then on:").and(after)
 }
 
-fn describe_edition(current: u32, next: u32) -> Message {
-    let edition = |number: u32| Message::default().line(phrase!("  edition {}", number));
-    before_and_after("CHANGE THE RULES OF THE LOG", edition(current), edition(next))
+fn describe_protocol_version(current: u32, next: u32) -> Message {
+    let protocol_version =
+        |number: u32| Message::default().line(phrase!("  protocol version {}", number));
+    before_and_after("CHANGE THE RULES OF THE LOG", protocol_version(current), protocol_version(next))
         .line("There is no way back. Every server, observer, audit tool and signer, air-gapped ones included,")
-        .line("needs a release that supports this edition. Its changelog lists the rules that change.")
+        .line("needs a release that supports this protocol version. Its changelog lists the rules that change.")
 }
 
 /// Lists the admitted programs with the number of signers that run them, and warns of signers that would get no work.

@@ -212,7 +212,7 @@ impl GovernanceSpec {
         let WitnessingSpec { max_age_s, outside } = self.witnessing;
         let witnessing = Witnessing { max_age_s: max_age_s.unwrap_or(DEFAULT_MAX_AGE_S), outside };
         let governance = GovernanceConfig {
-            edition: strongroom_domain::governance::NEWEST_EDITION,
+            protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
             log,
             name: self.name,
             log_key: log_keys.ed25519,

@@ -15,7 +15,10 @@ async fn the_log_begins_with_what_genesis_printed() {
     let governance = server.get(&home.token("eve"), "/governance").await;
     assert_eq!(governance.text("genesis"), home.genesis);
     assert_eq!(governance.body["governance"]["name"], "test-house");
-    assert_eq!(governance.body["edition"], strongroom_domain::governance::NEWEST_EDITION);
+    assert_eq!(
+        governance.body["protocol_version"],
+        strongroom_domain::governance::NEWEST_PROTOCOL_VERSION
+    );
     assert_eq!(governance.body["governance"]["people"].as_array().unwrap().len(), 6);
     // The names of people aren't in the log.
     assert!(!governance.body.to_string().contains("\"ada\""));

@@ -4,13 +4,13 @@ use crate::home::{Browser, Running, ServerHome, TestClock};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_server_refuses_an_edition_that_it_does_not_know() {
+async fn the_server_refuses_a_protocol_version_that_it_does_not_know() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let edition = strongroom_domain::governance::NEWEST_EDITION + 1;
-    let body = json!({ "subject": { "people": { "change-edition": { "edition": edition } } } });
+    let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
+    let body = json!({ "subject": { "people": { "change-protocol-version": { "protocol_version": protocol_version } } } });
     let response = server.post(&home.token("ian"), "/proposals", "p", &body).await;
-    assert_eq!(response.body["rule"], "edition", "{response:?}");
+    assert_eq!(response.body["rule"], "protocol-version", "{response:?}");
     server.stop().await;
 }
 

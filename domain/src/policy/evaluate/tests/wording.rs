@@ -85,5 +85,8 @@ fn the_reasons_of_decisions_match_the_golden_file() {
         fs::write(&path, &written).expect("a file");
     }
     let stored = fs::read_to_string(&path).expect("decisions.json");
-    assert_eq!(written, stored, "the format of the log has changed: see docs/develop/editions.md");
+    assert_eq!(
+        written, stored,
+        "the format of the log has changed: see docs/develop/protocol-versions.md"
+    );
 }

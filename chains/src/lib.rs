@@ -54,9 +54,9 @@ mod message;
 mod payee;
 mod plan;
 mod policy;
+pub mod proof_of_possession;
 mod reserves;
 pub mod solana;
-pub mod spend_proof;
 #[cfg(feature = "starknet")]
 pub mod starknet;
 #[cfg(test)]

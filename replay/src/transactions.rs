@@ -11,7 +11,7 @@ use strongroom_chains::{
         multisig::{CosignerSet, CosignerSetError, PartialSignatures, UnsignedTx},
     },
     family,
-    spend_proof::{SpendProofError, check_proven, verify_cosigner},
+    proof_of_possession::{ProofOfPossessionError, check_proven, verify_cosigner},
 };
 use strongroom_domain::{
     Bytes, Event, KeyId, Network, Position, RecordedEvent, State, Stream, Timestamp, TransferId,
@@ -29,8 +29,8 @@ enum EventError {
     Key(#[from] KeyAddressError),
     #[error("a backup of a share: {0}")]
     Backup(#[from] CommitmentError),
-    #[error("the key's spend proof: {0}")]
-    Proof(#[from] SpendProofError),
+    #[error("the key's proof of possession: {0}")]
+    Proof(#[from] ProofOfPossessionError),
     #[error("the transaction of attempt {attempt}: {reason}")]
     Attempt { attempt: u32, reason: String },
     #[error("the cosigners of the key: {0}")]
@@ -112,7 +112,7 @@ fn check_cosigner_proof(
     let active =
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
     let log = state.governance.in_force().map_err(|_| EventError::Unknown)?.log;
-    let text = statement::spend_proof(log, id, proven.epoch, active.proven_as());
+    let text = statement::proof_of_possession(log, id, proven.epoch, active.proven_as());
     let places = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
     let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;

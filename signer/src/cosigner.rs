@@ -12,7 +12,7 @@ use bitcoin::{
 };
 use strongroom_chains::{
     bitcoin::multisig::{Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx},
-    spend_proof,
+    proof_of_possession,
 };
 use strongroom_domain::Branch;
 use strongroom_secrets::{IfExists, Sealer, Secret};
@@ -132,7 +132,7 @@ impl Cosigner {
         Ok(PartialSignatures { place, signatures })
     }
 
-    /// Signs a spend proof, with a child key that no address uses.
+    /// Signs a proof of possession, with a child key that no address uses.
     pub fn prove(
         &self,
         descriptor: &Descriptor,
@@ -140,7 +140,7 @@ impl Cosigner {
         digest: [u8; 32],
     ) -> Result<[u8; 64], CosignerError> {
         let (_, origin) = self.place(descriptor)?;
-        let path = spend_proof::path(epoch);
+        let path = proof_of_possession::path(epoch);
         let key = self.derive(&origin.extend([path.change, path.index].map(ChildNumber::from)))?;
         Ok(self.sign_digest(&key, descriptor.shape(), digest))
     }

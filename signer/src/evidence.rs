@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use strongroom_chains::spend_proof::{SpendProofError, check_proven};
+use strongroom_chains::proof_of_possession::{ProofOfPossessionError, check_proven};
 use strongroom_domain::{
     Event, KeyId, RecordedEvent, State, Stream, TransferId, key::KeyEvent, reserves::ReservesEvent,
     transfer::TransferEvent,
@@ -23,11 +23,11 @@ pub struct RequiredPositions {
     /// For each key whose shares are changing.
     changes: BTreeMap<KeyId, Ceremony>,
     /// For each key: the entry with which its shares came into use or its quarantine ended. A new
-    /// spend proof relies on it.
+    /// proof of possession relies on it.
     proofs: BTreeMap<KeyId, u64>,
     /// For each key whose shares were ever changed: the last entry about a change.
     shares: BTreeMap<KeyId, u64>,
-    /// For each key: its last valid spend proof.
+    /// For each key: its last valid proof of possession.
     proven: BTreeMap<KeyId, u64>,
     /// The last entry in which a proof of reserves names what clients are owed, or blocks.
     reserves: u64,
@@ -52,7 +52,7 @@ impl RequiredPositions {
         if let (Stream::Key(id), Event::Key(event)) = (recorded.stream, recorded.event) {
             self.note_key(id, event, position);
             if let KeyEvent::Proven(proven) = event {
-                self.note_spend_proof(id, check_proven(state, id, proven), position);
+                self.note_proof_of_possession(id, check_proven(state, id, proven), position);
             }
         }
         if let Event::Reserves(ReservesEvent::Committed(_) | ReservesEvent::Counted(_)) =
@@ -62,10 +62,10 @@ impl RequiredPositions {
         }
     }
 
-    fn note_spend_proof(
+    fn note_proof_of_possession(
         &mut self,
         id: KeyId,
-        verified: Result<(), SpendProofError>,
+        verified: Result<(), ProofOfPossessionError>,
         position: u64,
     ) {
         match verified {
@@ -75,7 +75,7 @@ impl RequiredPositions {
             Err(error) => {
                 // An older proof was made with other shares.
                 self.proven.remove(&id);
-                tracing::error!(key = %id, position, %error, "the log contains an invalid spend proof");
+                tracing::error!(key = %id, position, %error, "the log contains an invalid proof of possession");
             }
         }
     }
@@ -170,8 +170,8 @@ impl RequiredPositions {
         self.transfers.get(&id).copied().unwrap_or_default()
     }
 
-    /// The entry that a spend proof relies on.
-    pub fn for_spend_proof(&self, id: KeyId) -> u64 {
+    /// The entry that a proof of possession relies on.
+    pub fn for_proof_of_possession(&self, id: KeyId) -> u64 {
         self.proofs.get(&id).copied().unwrap_or_default()
     }
 
@@ -195,8 +195,8 @@ impl RequiredPositions {
         self.shares.get(&id).copied()
     }
 
-    /// The last valid spend proof of a key.
-    pub fn last_spend_proof(&self, id: KeyId) -> Option<u64> {
+    /// The last valid proof of possession of a key.
+    pub fn last_proof_of_possession(&self, id: KeyId) -> Option<u64> {
         self.proven.get(&id).copied()
     }
 

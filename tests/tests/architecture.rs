@@ -178,7 +178,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         &[
             "api/src/application/keys.rs",
             "chains/src/key_address.rs",
-            "chains/src/spend_proof/",
+            "chains/src/proof_of_possession/",
             "commands/src/proof/cosigners.rs",
             "commands/src/transfer/cosigners.rs",
             "replay/src/transactions.rs",

@@ -12,7 +12,7 @@ use strongroom_chains::{
         Chain,
         multisig::{CosignerSet, CosignerSetError, KeyExpression, ScriptType, script_type},
     },
-    spend_proof::verify_cosigner,
+    proof_of_possession::verify_cosigner,
 };
 use strongroom_domain::{
     Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId,
@@ -264,7 +264,7 @@ impl Application {
             Ok::<_, Failure>((active, state.governance.in_force()?.log))
         })?;
         let places = self.stop_if_corrupt(places_of(&active))?;
-        let statement = statement::spend_proof(log, id, active.epoch, active.proven_as());
+        let statement = statement::proof_of_possession(log, id, active.epoch, active.proven_as());
         Ok(KeyToProve { active, places, statement })
     }
 

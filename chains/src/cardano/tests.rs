@@ -352,9 +352,9 @@ fn only_a_cold_wallets_transaction_may_never_expire() {
     }
 }
 
-/// Spend proofs are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
+/// Proofs of possession are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
 #[test]
-fn no_transaction_is_as_short_as_a_spend_proof() {
+fn no_transaction_is_as_short_as_a_proof_of_possession() {
     for first in 0..=u8::MAX {
         assert!(Transaction::parse(&[&[first][..], &[0; 31]].concat()).is_err());
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     address_of,
-    spend_proof::tests::{active, ecdsa_at, public, schnorr_at},
+    proof_of_possession::tests::{active, ecdsa_at, public, schnorr_at},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::Value;

@@ -282,9 +282,9 @@ fn a_token_must_match_the_policy() {
     }
 }
 
-/// Spend proofs are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
+/// Proofs of possession are 32 bytes long (docs/decisions/0037-ed25519-in-shares.md).
 #[test]
-fn no_transaction_is_as_short_as_a_spend_proof() {
+fn no_transaction_is_as_short_as_a_proof_of_possession() {
     let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     for first in 0..=u8::MAX {
         let bytes = Bytes([&[first][..], &[0; 31]].concat());

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     ChainFamily, PlanError, Planner as _, Sender, WalletContext,
     check::tests::{ApprovedWithdrawal, NOW, refused, sign},
-    spend_proof,
+    proof_of_possession,
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
@@ -172,12 +172,12 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, withdrawal.intent.amount));
 }
 
-/// Tron's transactions are signed by their SHA-256, as spend proofs are.
+/// Tron's transactions are signed by their SHA-256, as proofs of possession are.
 #[test]
-fn a_spend_proof_is_no_transaction() {
-    let proof = [spend_proof::DOMAIN, b"a statement"].concat();
+fn a_proof_of_possession_is_no_transaction() {
+    let proof = [proof_of_possession::DOMAIN, b"a statement"].concat();
     assert!(Transaction::parse(&proof).is_err());
-    assert_eq!(super::transaction::id(&proof), spend_proof::digest("a statement"));
+    assert_eq!(super::transaction::id(&proof), proof_of_possession::digest("a statement"));
 }
 
 proptest! {

@@ -143,7 +143,8 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
     for signer in plan.participants {
         ledger.run(confirm_key(LOG, key, signer, keys.public_key.clone(), Bytes::default()));
     }
-    let signatures = vec![(keys.prove)(&statement::spend_proof(LOG, key, 1, &keys.public_key))];
+    let signatures =
+        vec![(keys.prove)(&statement::proof_of_possession(LOG, key, 1, &keys.public_key))];
     ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
 }
 

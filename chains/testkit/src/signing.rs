@@ -8,7 +8,7 @@ use strongroom_chains::{
     SignedTx, SigningPayload, address_of,
     ethereum::{self, Chain, Gas, MIN_GAS, UnsignedTx},
     frost::{GroupKey, KeyPath},
-    spend_proof::payload,
+    proof_of_possession::payload,
 };
 use strongroom_domain::{Address, Bytes, Intent, Network, key::Protocol};
 

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use strongroom_chains::{
     Sender,
     bitcoin::multisig::{CosignerSet, PartialSignatures, UnsignedTx},
-    spend_proof::verify_cosigner,
+    proof_of_possession::verify_cosigner,
 };
 use strongroom_domain::{
     Bytes, Command, SignerId,

@@ -1,4 +1,4 @@
-//! Lets a key's holders sign a text that moves nothing: a spend proof, which is recorded here, or a proof of reserves.
+//! Lets a key's holders sign a text that moves nothing: a proof of possession, which is recorded here, or a proof of reserves.
 
 use super::{Proofs, unproven_key};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_chains::{
     Sender, SigningPayload, messages,
-    spend_proof::{payload, verify_proof},
+    proof_of_possession::{payload, verify_proof},
 };
 use strongroom_domain::{
     Bytes, Command, KeyId, SignerId, Stream,
@@ -79,13 +79,13 @@ impl Job for Proofs {
 }
 
 impl Proofs {
-    /// Lets the key sign its spend proof, and records it.
+    /// Lets the key sign its proof of possession, and records it.
     async fn try_once(&self, active: &ActiveKey) -> Result<(), Stop> {
         let key = active.plan.key;
         let log =
             self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(wait)?;
-        let text = statement::spend_proof(log, key, active.epoch, active.proven_as());
+        let text = statement::proof_of_possession(log, key, active.epoch, active.proven_as());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.prove_by_cosigners(active, &text).await;
         }

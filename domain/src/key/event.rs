@@ -55,7 +55,7 @@ events! {
     pub struct Proven = "key.proven" {
         /// The epoch of the shares that signed.
         pub epoch: u32,
-        /// Signatures of [`crate::statement::spend_proof`]: one, or for a multisig key one from each
+        /// Signatures of [`crate::statement::proof_of_possession`]: one, or for a multisig key one from each
         /// cosigner, in the order of the descriptor.
         pub signatures: Vec<Bytes>,
     }
@@ -65,7 +65,7 @@ events! {
         pub epoch: u32,
         /// The cosigner's place in the key's descriptor, counted from 1.
         pub place: u16,
-        /// Signs [`crate::statement::spend_proof`]. It has 64 bytes and is made like the wallet's
+        /// Signs [`crate::statement::proof_of_possession`]. It has 64 bytes and is made like the wallet's
         /// signatures, or it has 65 bytes as in BIP 137.
         pub signature: Bytes,
     }

@@ -1,4 +1,4 @@
-//! Spend proofs: a key signs a text that moves nothing. A new key must do so before it gets a wallet,
+//! Proofs of possession: a key signs a text that moves nothing. A new key must do so before it gets a wallet,
 //! so that no deposit arrives at a key that can't sign. After a change of shares, the new ones do it
 //! again. The caller has verified the signatures, and auditors verify them again.
 
@@ -6,7 +6,7 @@ use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Pr
 use crate::{Bytes, ErrorCode, Refusal};
 
 impl ActiveKey {
-    /// What a spend proof calls the key: its public key. A multisig key has none of its own, so its
+    /// What a proof of possession calls the key: its public key. A multisig key has none of its own, so its
     /// descriptor is used.
     pub const fn proven_as(&self) -> &Bytes {
         match self.plan.protocol.scheme() {

@@ -34,10 +34,10 @@ pub fn confirmation(
         .to_string()
 }
 
-/// What a key signs to show that it can sign: SHA-256 of `strongroom/spend-proof/v1`, a zero byte
+/// What a key signs to show that it can sign: SHA-256 of `strongroom/proof-of-possession/v1`, a zero byte
 /// and this text. No chain has a transaction with such a digest.
-pub fn spend_proof(log: LogId, key: KeyId, epoch: u32, public_key: &Bytes) -> String {
-    Message::titled("Strongroom spend proof, version 1")
+pub fn proof_of_possession(log: LogId, key: KeyId, epoch: u32, public_key: &Bytes) -> String {
+    Message::titled("Strongroom proof of possession, version 1")
         .line("This key can sign. It moves nothing.")
         .and(key_lines(log, key))
         .line(phrase!("Shares: {}", epoch))

@@ -78,7 +78,7 @@ pub struct HiddenAsset {
     pub decimals: u8,
     /// The sum of all claims.
     owed: Digest,
-    /// The balance of all wallets whose keys have signed a spend proof.
+    /// The balance of all wallets whose keys have signed a proof of possession.
     held: Digest,
     /// The part of `held` that exceeds the claims.
     surplus: Halves,

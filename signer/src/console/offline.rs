@@ -13,14 +13,14 @@ use strongroom_chains::bitcoin::{
     Chain,
     multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType},
 };
-use strongroom_chains::spend_proof;
+use strongroom_chains::proof_of_possession;
 use strongroom_domain::{AddressPath, Branch, Network};
 use strongroom_secrets::{
     IfExists, Secret, SecretText, hd::SeedPhrase, read_new_passphrase, read_secret, write_durably,
 };
 use strongroom_signer::{
     cosigner::Cosigner,
-    offline::{Review, SpendProofStatement, open_key, store_key},
+    offline::{ProofOfPossessionStatement, Review, open_key, store_key},
 };
 use zeroize::Zeroizing;
 
@@ -292,7 +292,7 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
 
 /// Prints the cosigner's number and signature as JSON, for `strongroom key proof import`.
 fn prove(arguments: &Prove) -> Result<(), Failure> {
-    let proving: SpendProofStatement =
+    let proving: ProofOfPossessionStatement =
         String::from_utf8(read_file(&arguments.statement)?)?.parse()?;
     let key = open(&arguments.key)?;
     let (place, _) = key.place(&proving.descriptor)?;
@@ -309,7 +309,7 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
     if read_answer()?.trim() != "prove" {
         return Err("nothing was signed: you didn't type `prove`".into());
     }
-    let digest = spend_proof::digest(&proving.statement);
+    let digest = proof_of_possession::digest(&proving.statement);
     let signature = key.prove(&proving.descriptor, proving.epoch, digest)?;
     let proof = serde_json::json!({
         "place": place.saturating_add(1), "signature": hex::encode(signature),

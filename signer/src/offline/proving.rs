@@ -1,4 +1,4 @@
-//! The statement of a spend proof, as a file for a cosigner. It is computed again from its fields,
+//! The statement of a proof of possession, as a file for a cosigner. It is computed again from its fields,
 //! and must be equal. So the cosigner can't sign another text.
 
 use std::str::FromStr;
@@ -9,12 +9,12 @@ use strongroom_domain::{Bytes, KeyId, LogId, statement};
 use crate::Failure;
 
 /// The error for any other text.
-const NOT_A_STATEMENT: &str = "this is not the statement of a spend proof: use the unchanged file \
+const NOT_A_STATEMENT: &str = "this is not the statement of a proof of possession: use the unchanged file \
                                from `strongroom key proof export`";
 
 /// A statement that was checked.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SpendProofStatement {
+pub struct ProofOfPossessionStatement {
     pub key: KeyId,
     /// The epoch of the key's shares.
     pub epoch: u32,
@@ -22,7 +22,7 @@ pub struct SpendProofStatement {
     pub statement: String,
 }
 
-impl FromStr for SpendProofStatement {
+impl FromStr for ProofOfPossessionStatement {
     type Err = Failure;
 
     fn from_str(text: &str) -> Result<Self, Failure> {
@@ -31,7 +31,7 @@ impl FromStr for SpendProofStatement {
         let epoch = field(text, "Shares:")?;
         let public =
             hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NOT_A_STATEMENT)?;
-        let statement = statement::spend_proof(log, key, epoch, &Bytes(public.clone()));
+        let statement = statement::proof_of_possession(log, key, epoch, &Bytes(public.clone()));
         // An editor may have changed the last line break.
         if statement.trim_end() != text.trim_end() {
             return Err(NOT_A_STATEMENT.into());

@@ -10,7 +10,7 @@ use strongroom_chains::{
         CosignerSet, InputPayload, KeyExpression, PartialSignatures, ScriptType, UnsignedTx,
         script_type,
     },
-    spend_proof::{digest, verify_cosigner},
+    proof_of_possession::{digest, verify_cosigner},
 };
 use strongroom_domain::{
     Bytes, ErrorCode, KeyId, Refusal, SignerId,
@@ -237,7 +237,7 @@ impl Signer {
         self.sign_multisig(sender.key, &UnsignedTx::for_message(sender, text).map_err(corrupt)?)
     }
 
-    /// This signer's part of a spend proof.
+    /// This signer's part of a proof of possession.
     pub(super) fn prove_as_cosigner(
         &self,
         active: &ActiveKey,

@@ -42,7 +42,7 @@ impl Signer {
             }
             let is_holder = active.index_of(self.id).is_some() || is_restored_to(active, self.id);
             let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
-                && evidence.last_spend_proof(*key).is_some_and(is_cosigned);
+                && evidence.last_proof_of_possession(*key).is_some_and(is_cosigned);
             for epoch in unneeded_epochs(active, is_holder, is_proven) {
                 self.destroy_share(*key, epoch);
             }

@@ -5,7 +5,7 @@
 
 use strongroom_chains::{
     Sender, TransactionError,
-    spend_proof::{digest, payload, verify_proof},
+    proof_of_possession::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
     AddressPath, ErrorCode, KeyId, Network, Refusal, State,
@@ -21,7 +21,7 @@ use super::{
 use crate::evidence::RequiredPositions;
 
 impl Signer {
-    /// Does this signer's part of a round of a spend proof, if the log shows that these shares need
+    /// Does this signer's part of a round of a proof of possession, if the log shows that these shares need
     /// one.
     pub(super) fn prove_key(
         &self,
@@ -39,9 +39,9 @@ impl Signer {
                 return refuse("these shares are already proven".to_owned());
             }
             let log = state.governance.in_force()?.log;
-            Ok(statement::spend_proof(log, key, epoch, active.proven_as()))
+            Ok(statement::proof_of_possession(log, key, epoch, active.proven_as()))
         };
-        let position = |evidence: &RequiredPositions| evidence.for_spend_proof(key);
+        let position = |evidence: &RequiredPositions| evidence.for_proof_of_possession(key);
         let (active, text) = self.key_to_prove(key, position, statement)?;
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Threshold, _) => {

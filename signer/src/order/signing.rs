@@ -102,9 +102,9 @@ impl Signer {
         require_not_restoring(authorised.key(), self.id)?;
         // Otherwise funds could move to a wallet whose key is lost.
         if let Some((receiving, _)) = authorised.receiver()
-            && follower.evidence().last_spend_proof(receiving.key).is_none()
+            && follower.evidence().last_proof_of_possession(receiving.key).is_none()
         {
-            let reason = "the receiving wallet's key has no valid spend proof";
+            let reason = "the receiving wallet's key has no valid proof of possession";
             return refuse(ErrorCode::KeyUnproven, reason);
         }
         Ok(check(&authorised, self.id, now)?)

@@ -174,7 +174,7 @@ impl Signer {
         self.continue_session(waiting, messages)
     }
 
-    /// Does this signer's part of a round of a spend proof. `payload` comes from this signer's own
+    /// Does this signer's part of a round of a proof of possession. `payload` comes from this signer's own
     /// log.
     pub(super) fn prove_in_rounds(
         &self,

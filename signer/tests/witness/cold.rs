@@ -10,7 +10,7 @@ use strongroom_chains::{
         self as utxo, CHANGE, Chain, CoinSelection,
         multisig::{CosignerSet, build},
     },
-    key_address, spend_proof,
+    key_address, proof_of_possession,
 };
 use strongroom_domain::{
     AccountId, Address, Amount, Bytes, ClientId, Command, DepositId, Intent, KeyId, Network,
@@ -93,13 +93,13 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &
     }
 }
 
-/// Records this signer's part of the key's spend proof, lets the others add theirs, and creates the wallet
+/// Records this signer's part of the key's proof of possession, lets the others add theirs, and creates the wallet
 /// with some money in it.
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
     let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
-    let text = statement::spend_proof(LOG, key, 1, active.proven_as());
-    let digest = spend_proof::digest(&text);
+    let text = statement::proof_of_possession(LOG, key, 1, active.proven_as());
+    let digest = proof_of_possession::digest(&text);
     // In the descriptor's order.
     let mut signatures = vec![own_signature.clone(); 3];
     for cosigner in others() {

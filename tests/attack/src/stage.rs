@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use strongroom_chains::{
     ethereum,
     frost::{GroupKey, KeyPath},
-    spend_proof,
+    proof_of_possession,
     threshold::{PublicKey, combine},
 };
 use strongroom_domain::{
@@ -458,7 +458,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
 }
 
 impl Heist {
-    /// Runs a key's ceremony and its spend proof.
+    /// Runs a key's ceremony and its proof of possession.
     fn create_key(&mut self, key: KeyId) {
         let protocol = if self.cast.has_utxos() {
             Protocol::FrostSecp256k1Tr
@@ -523,12 +523,15 @@ impl Heist {
         (0..2).for_each(|signer| self.cover(signer));
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
-        let text = statement::spend_proof(self.cast.log, key, 1, &active.public_key);
+        let text = statement::proof_of_possession(self.cast.log, key, 1, &active.public_key);
         let rounds =
             self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
-        let signatures =
-            combine(PublicKey::from(active), &[spend_proof::payload(protocol, 1, &text)], &rounds)
-                .unwrap();
+        let signatures = combine(
+            PublicKey::from(active),
+            &[proof_of_possession::payload(protocol, 1, &text)],
+            &rounds,
+        )
+        .unwrap();
         self.submit(Command::ProveKey {
             key,
             proven: Proven { epoch: 1, signatures: vec![Bytes(signatures[0].to_vec())] },

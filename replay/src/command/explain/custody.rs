@@ -385,10 +385,16 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Key {id} was created. Its public key is {}.", activated.public_key)
         }
         KeyEvent::Proven(proven) => {
-            format!("Key {id} signed a spend proof with the shares of epoch {}.", proven.epoch)
+            format!(
+                "Key {id} signed a proof of possession with the shares of epoch {}.",
+                proven.epoch
+            )
         }
         KeyEvent::CosignerProven(proven) => {
-            format!("Cosigner {} of key {id} signed a spend proof with its own key.", proven.place)
+            format!(
+                "Cosigner {} of key {id} signed a proof of possession with its own key.",
+                proven.place
+            )
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
         KeyEvent::ChangeRequested(requested) => {

@@ -12,7 +12,7 @@ use strongroom_chains::bitcoin::multisig::{
     CosignerSet, Descriptor, KeyExpression, PartialSignatures, ScriptType, UnsignedTx, build,
 };
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
-use strongroom_chains::{key_address, spend_proof};
+use strongroom_chains::{key_address, proof_of_possession};
 use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
@@ -126,9 +126,9 @@ impl Cluster {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
         let places = CosignerSet::from_key(&active).unwrap();
         let log = self.ledger.state.governance.in_force().unwrap().log;
-        let text = statement::spend_proof(log, key, 1, active.proven_as());
-        let digest = spend_proof::digest(&text);
-        // Branch 2 is for spend proofs, and 1 is the epoch.
+        let text = statement::proof_of_possession(log, key, 1, active.proven_as());
+        let digest = proof_of_possession::digest(&text);
+        // Branch 2 is for proofs of possession, and 1 is the epoch.
         let own = sign(secret, [2, 1], places.descriptor.shape(), digest);
         let mut parts = vec![(places.cosigners[&cosigner.name], Bytes(own.to_vec()))];
         for signer in self.cosigners {
@@ -151,7 +151,7 @@ impl Cluster {
             self.ledger.run(Command::ProveCosigner { key, proven });
             signatures.push(signature);
         }
-        spend_proof::verify_proof(&active, 1, &text, &signatures).unwrap();
+        proof_of_possession::verify_proof(&active, 1, &text, &signatures).unwrap();
         let proven = Proven { epoch: 1, signatures };
         self.ledger.run(Command::ProveKey { key, proven });
     }

@@ -37,7 +37,7 @@ mod cosigner_keys;
 mod cosigners;
 // Operators' commands on a signer's machine.
 mod desk;
-// Wrong messages in the spend proof of an Ed25519 key.
+// Wrong messages in the proof of possession of an Ed25519 key.
 mod ed25519;
 // Invalid logs and forged approvals.
 mod entries;

@@ -2,13 +2,13 @@
 //! without a share, or to get a signature for something else. Signers refuse each, and then make an
 //! honest proof.
 //!
-//! The shares of each epoch sign one spend proof, which shows that they work. For each proof of
+//! The shares of each epoch sign one proof of possession, which shows that they work. For each proof of
 //! reserves, a key signs one text about its wallet.
 
 use std::collections::BTreeMap;
 
 use strongroom_chains::bitcoin::multisig::{CosignerSet, PartialSignatures, UnsignedTx};
-use strongroom_chains::spend_proof::{payload, verify_proof};
+use strongroom_chains::proof_of_possession::{payload, verify_proof};
 use strongroom_chains::{Sender, WalletContext, messages};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::{Halted, KeyScheme, PossessionStatus, Protocol, Proven};
@@ -172,7 +172,7 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
 pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let log = cluster.ledger.state.governance.in_force().unwrap().log;
-    let text = statement::spend_proof(log, key, 1, &active.public_key);
+    let text = statement::proof_of_possession(log, key, 1, &active.public_key);
     let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
         let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);

@@ -84,7 +84,7 @@ pub(super) const GROUPS: &[Group] = &[
         "taproot-changed-sum" => Refused(SignerProtocol), "another signer's partial signature altered, in a round after the last";
         "taproot-session-from-before-restart" => Refused(SignerProtocol), "a session from before a restart";
     },
-    group! { "proof", "Spend proofs: showing that a key can sign":
+    group! { "proof", "Proofs of possession: showing that a key can sign":
         "proof-of-no-key" => Refused(SignerLogBehind), "of a key that the log does not know";
         "proof-of-another-epoch" => Refused(SignerKey), "of another epoch";
         "proof-of-no-epoch" => Refused(SignerKey), "of no epoch";
@@ -125,7 +125,7 @@ pub(super) const GROUPS: &[Group] = &[
         "sweep-of-dust-without-end" => Stops(Budget), "of small amounts, one after the other";
         "sweep-at-a-clients-cost" => Stops(InternalMove), "at a client's cost";
         "sweep-of-more-than-there-is" => Stops(InternalMove), "of more than there is";
-        "sweep-to-a-key-whose-proof-is-false" => Refused(KeyUnproven), "to a key whose spend proof is false";
+        "sweep-to-a-key-whose-proof-is-false" => Refused(KeyUnproven), "to a key whose proof of possession is false";
         "sweep-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
         "sweep-that-leaves-half-behind" => Refused(SignerIntentMismatch), "that leaves half behind";
         "sweep-whose-log-states-another-fee" => Refused(SignerIntentMismatch), "whose log states another fee";

@@ -1,7 +1,7 @@
-//! Verifies a cosigner's signature in the spend proof of a multisig key. Hardware wallets that sign
+//! Verifies a cosigner's signature in the proof of possession of a multisig key. Hardware wallets that sign
 //! no digests can sign the statement as a message (BIP 137).
 
-use super::{PROOF_BRANCH, SpendProofError, digest};
+use super::{PROOF_BRANCH, ProofOfPossessionError, digest};
 use crate::bitcoin::{
     SECP,
     multisig::{Descriptor, KeyExpression},
@@ -24,8 +24,8 @@ pub fn verify_cosigner(
     epoch: u32,
     statement: &str,
     signature: &Bytes,
-) -> Result<(), SpendProofError> {
-    let refuse = || SpendProofError::Signature { place: place.saturating_add(1) };
+) -> Result<(), ProofOfPossessionError> {
+    let refuse = || ProofOfPossessionError::Signature { place: place.saturating_add(1) };
     let key = descriptor.keys().get(place).ok_or_else(refuse)?;
     let public = proving_key(key, epoch).ok_or_else(refuse)?;
     let is_valid = match (signature.array::<64>(), signature.array::<65>()) {

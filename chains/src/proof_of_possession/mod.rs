@@ -1,4 +1,4 @@
-//! Verifies spend proofs, which show that a key can sign. Keys make them before a wallet uses them.
+//! Verifies proofs of possession, which show that a key can sign. Keys make them before a wallet uses them.
 //! They have no network then, and some never get one, so these are no [`Messages`](crate::Messages).
 //!
 //! What a key signs is never a transaction's digest, and a group key on secp256k1 signs with a child
@@ -22,13 +22,13 @@ mod cosigner;
 pub use cosigner::verify_cosigner;
 
 /// Separates this digest from every other use of SHA-256.
-pub(crate) const DOMAIN: &[u8] = b"strongroom/spend-proof/v1\0";
+pub(crate) const DOMAIN: &[u8] = b"strongroom/proof-of-possession/v1\0";
 
-/// The branch whose children sign spend proofs. Addresses have branches 0 and 1 (BIP 44).
+/// The branch whose children sign proofs of possession. Addresses have branches 0 and 1 (BIP 44).
 const PROOF_BRANCH: u32 = 2;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum SpendProofError {
+pub enum ProofOfPossessionError {
     #[error("the log has no such key")]
     NoKey,
     /// Most keys need one signature, multisig keys one from each cosigner.
@@ -37,7 +37,7 @@ pub enum SpendProofError {
     #[error("the public key is not that of a {} key", protocol.name())]
     Key { protocol: Protocol },
     /// The signature is another key's, for another statement, or in a second form.
-    #[error("signature {place} is not this key's signature of its spend proof")]
+    #[error("signature {place} is not this key's signature of its proof of possession")]
     Signature {
         /// Counts from 1.
         place: usize,
@@ -45,7 +45,7 @@ pub enum SpendProofError {
 }
 
 /// SHA-256 of the domain, a zero byte and the statement
-/// ([`strongroom_domain::statement::spend_proof`]).
+/// ([`strongroom_domain::statement::proof_of_possession`]).
 ///
 /// No transaction has this digest: Bitcoin's are tagged hashes (BIP 340) or begin with other
 /// bytes, Ethereum's are Keccak-256, Starknet's Poseidon. Tron's are SHA-256 too, but contain their
@@ -54,7 +54,7 @@ pub fn digest(statement: &str) -> [u8; 32] {
     Sha256::new().chain_update(DOMAIN).chain_update(statement.as_bytes()).finalize().into()
 }
 
-/// The path of the child that signs the spend proof of an epoch. No address has it.
+/// The path of the child that signs the proof of possession of an epoch. No address has it.
 pub const fn path(epoch: u32) -> KeyPath {
     KeyPath { change: PROOF_BRANCH, index: epoch }
 }
@@ -66,13 +66,17 @@ pub fn payload(protocol: Protocol, epoch: u32, statement: &str) -> SigningPayloa
     SigningPayload { path, message: digest(statement).to_vec() }
 }
 
-/// Verifies the spend proof of an event `key.proven`. `state` is the log's state after it.
-pub fn check_proven(state: &State, id: KeyId, proven: &Proven) -> Result<(), SpendProofError> {
+/// Verifies the proof of possession of an event `key.proven`. `state` is the log's state after it.
+pub fn check_proven(
+    state: &State,
+    id: KeyId,
+    proven: &Proven,
+) -> Result<(), ProofOfPossessionError> {
     let active = state.keys.get(&id).and_then(|key| key.existing().ok());
     let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
-        return Err(SpendProofError::NoKey);
+        return Err(ProofOfPossessionError::NoKey);
     };
-    let text = statement::spend_proof(governance.log, id, proven.epoch, active.proven_as());
+    let text = statement::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
     verify_proof(active, proven.epoch, &text, &proven.signatures)
 }
 
@@ -83,21 +87,22 @@ pub fn verify_proof(
     epoch: u32,
     statement: &str,
     signatures: &[Bytes],
-) -> Result<(), SpendProofError> {
+) -> Result<(), ProofOfPossessionError> {
     let protocol = active.plan.protocol;
     let actual = signatures.len();
     if protocol.scheme() != KeyScheme::Multisig {
         let [signature] = signatures else {
-            return Err(SpendProofError::Count { wanted: 1, actual });
+            return Err(ProofOfPossessionError::Count { wanted: 1, actual });
         };
         let is_valid = is_signed(active, epoch, &digest(statement), signature);
-        let is_valid = is_valid.ok_or(SpendProofError::Key { protocol })?;
-        return if is_valid { Ok(()) } else { Err(SpendProofError::Signature { place: 1 }) };
+        let is_valid = is_valid.ok_or(ProofOfPossessionError::Key { protocol })?;
+        return if is_valid { Ok(()) } else { Err(ProofOfPossessionError::Signature { place: 1 }) };
     }
-    let places = CosignerSet::from_key(active).map_err(|_| SpendProofError::Key { protocol })?;
+    let places =
+        CosignerSet::from_key(active).map_err(|_| ProofOfPossessionError::Key { protocol })?;
     let wanted = places.descriptor.keys().len();
     if wanted != actual {
-        return Err(SpendProofError::Count { wanted, actual });
+        return Err(ProofOfPossessionError::Count { wanted, actual });
     }
     signatures.iter().enumerate().try_for_each(|(place, signature)| {
         verify_cosigner(&places.descriptor, place, epoch, statement, signature)

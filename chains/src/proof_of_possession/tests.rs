@@ -1,4 +1,4 @@
-//! Spend proofs of each protocol, with public test keys.
+//! Proofs of possession of each protocol, with public test keys.
 
 use bitcoin::{
     key::{Keypair, TapTweak as _},
@@ -11,7 +11,7 @@ use strongroom_domain::{
     statement,
 };
 
-use super::{SpendProofError, digest, path, verify_proof};
+use super::{ProofOfPossessionError, digest, path, verify_proof};
 use crate::frost::{GroupKey, KeyPath};
 
 fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(n: u8) -> T {
@@ -47,7 +47,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
 }
 
 fn text(key: KeyId, epoch: u32, active: &ActiveKey) -> String {
-    statement::spend_proof(id::<LogId>(4), key, epoch, &active.public_key)
+    statement::proof_of_possession(id::<LogId>(4), key, epoch, &active.public_key)
 }
 
 fn secret() -> SecretKey {
@@ -87,7 +87,7 @@ fn ecdsa(digest: [u8; 32]) -> Bytes {
 }
 
 #[test]
-fn a_group_key_signs_spend_proofs_with_the_child_of_the_epoch() {
+fn a_group_key_signs_proofs_of_possession_with_the_child_of_the_epoch() {
     let active = active(Protocol::FrostSecp256k1Tr, public());
     for epoch in [1, 2, 9] {
         let text = text(key(), epoch, &active);
@@ -96,13 +96,13 @@ fn a_group_key_signs_spend_proofs_with_the_child_of_the_epoch() {
         let other = schnorr(epoch + 1, digest(&text));
         assert_eq!(
             verify_proof(&active, epoch, &text, &[other]),
-            Err(SpendProofError::Signature { place: 1 })
+            Err(ProofOfPossessionError::Signature { place: 1 })
         );
     }
 }
 
 #[test]
-fn a_spend_proof_of_another_key_or_epoch_is_refused() {
+fn a_proof_of_possession_of_another_key_or_epoch_is_refused() {
     for protocol in [Protocol::FrostSecp256k1Tr, Protocol::Pkcs11Secp256k1] {
         let active = active(protocol, public());
         let proof_for = |key, epoch| {
@@ -118,7 +118,7 @@ fn a_spend_proof_of_another_key_or_epoch_is_refused() {
         for wrong in [proof_for(key(), 1), proof_for(id(9), 2)] {
             assert_eq!(
                 verify_proof(&active, 2, &statement, &[wrong]),
-                Err(SpendProofError::Signature { place: 1 })
+                Err(ProofOfPossessionError::Signature { place: 1 })
             );
         }
     }
@@ -139,14 +139,14 @@ fn an_ed25519_key_signs_the_digest_itself() {
 }
 
 #[test]
-fn a_spend_proof_of_a_single_key_has_one_signature() {
+fn a_proof_of_possession_of_a_single_key_has_one_signature() {
     let active = active(Protocol::Pkcs11Secp256k1, public());
     let text = text(key(), 1, &active);
     let signature = ecdsa(digest(&text));
     for wrong in [vec![], vec![signature.clone(), signature]] {
         assert!(matches!(
             verify_proof(&active, 1, &text, &wrong),
-            Err(SpendProofError::Count { wanted: 1, .. })
+            Err(ProofOfPossessionError::Count { wanted: 1, .. })
         ));
     }
 }
@@ -154,11 +154,11 @@ fn a_spend_proof_of_a_single_key_has_one_signature() {
 #[test]
 fn the_digest_is_separated_from_other_uses() {
     use sha2::{Digest as _, Sha256};
-    let mut bytes = b"strongroom/spend-proof/v1".to_vec();
+    let mut bytes = b"strongroom/proof-of-possession/v1".to_vec();
     bytes.push(0);
     bytes.extend_from_slice(b"text");
     assert_eq!(digest("text"), <[u8; 32]>::from(Sha256::digest(bytes)));
-    // No address uses the branch of spend proofs.
+    // No address uses the branch of proofs of possession.
     let used = [strongroom_domain::Branch::Deposit, strongroom_domain::Branch::Change];
     assert!(used.iter().all(|branch| branch.number() != path(1).change));
 }

@@ -56,7 +56,7 @@ impl ConflictSet {
                 let reason = format!(
                     "attempt {attempt} may have been signed, and it and this one could both confirm"
                 );
-                Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason))
+                Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason))
             }
         }
     }
@@ -94,7 +94,7 @@ mod tests {
             result.map_err(|refusal| refusal.rule)
         };
         assert_eq!(after(&exclusion(2, None), 0), Ok(()));
-        assert_eq!(after(&exclusion(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConsumed));
+        assert_eq!(after(&exclusion(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConflict));
         let expiring = exclusion(1, Some(3_600));
         assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S - 1), Err(ErrorCode::TimeLock));
         assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S), Ok(()));

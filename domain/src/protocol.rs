@@ -35,7 +35,7 @@ pub enum SignerRequest {
     /// and never will.
     Abstain { transfer: TransferId },
     /// Asks for complete signatures from a key that the signer holds whole. First the signer checks
-    /// the attempt, and records it as consumed.
+    /// the attempt, and records it in the signing history.
     SignAlone { transfer: TransferId, attempt: u32 },
     /// Asks whether the signer can use its key or share again, after it could not. The signer tries
     /// it, and sends no signature.

@@ -260,7 +260,7 @@ rules! {
     /// The approval has expired by the signer's clock.
     SignerExpired = "signer-expired",
     /// The signer may have signed an earlier attempt that this one doesn't exclude.
-    SignerAttemptConsumed = "signer-attempt-consumed",
+    SignerAttemptConflict = "signer-attempt-conflict",
     /// The signer has no part in this key or attempt.
     SignerNotInSet = "signer-not-in-set",
     /// A protocol message is malformed, for another session, or out of order.

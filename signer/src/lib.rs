@@ -40,7 +40,7 @@
 //! - [`order`]: carries out the server's orders
 //! - [`follower`]: reads and verifies the log
 //! - [`check`]: compares a transaction with what was approved
-//! - [`consumption`]: remembers what may have been signed
+//! - [`signing_history`]: remembers what may have been signed
 //! - [`threshold`] and [`strongroom_keystore`]: hold the keys
 //! - [`backup`]: splits a share of a key among officers
 
@@ -48,7 +48,6 @@ pub mod arrivals;
 pub mod backup;
 pub mod check;
 pub mod config;
-pub mod consumption;
 pub mod cosigner;
 pub mod coverage;
 #[cfg(feature = "threshold-ecdsa")]
@@ -68,6 +67,7 @@ pub mod rollback;
 pub mod roots;
 pub mod sealing;
 pub mod shares;
+pub mod signing_history;
 pub mod snapshot;
 pub mod threshold;
 pub mod transport;

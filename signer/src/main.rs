@@ -18,9 +18,9 @@ use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     Failure,
-    consumption::Consumptions,
     order::{Signer, SignerParts},
     rollback,
+    signing_history::SigningHistory,
     transport::{Limits, PinnedServers, Server},
     visit::seed::SeedSource,
 };
@@ -186,11 +186,11 @@ fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
 
 fn status(folder: &SignerFolder) -> Result<(), Failure> {
     let data = folder.enter_as_owner()?;
-    let consumptions = Consumptions::open(&data.join("journal"))?;
-    let acknowledged = consumptions.acknowledged();
+    let signing_history = SigningHistory::open(&data.join("journal"))?;
+    let acknowledged = signing_history.acknowledged();
     let mut out = stdout();
     writeln!(out, "verified: entry {} with hash {}", acknowledged.position, acknowledged.leaf)?;
-    let cosigned = consumptions.cosigned().as_ref().map_or_else(
+    let cosigned = signing_history.cosigned().as_ref().map_or_else(
         || "nothing".to_owned(),
         |tree| format!("{} entries of {} with root {}", tree.size, tree.origin, tree.root),
     );

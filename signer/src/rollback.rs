@@ -1,5 +1,5 @@
 //! Lets a stopped signer continue from an earlier entry of the log. Checks a quorum's certificate
-//! with the signer's own copy, records it in the journal, and then truncates the copy. Consumed
+//! with the signer's own copy, records it in the journal, and then truncates the copy. Recorded
 //! attempts and abstentions stay recorded.
 
 use std::path::Path;
@@ -11,10 +11,10 @@ use strongroom_domain::{
 };
 
 use crate::{
-    consumption::Consumptions,
     follower::read,
     journal::JournalError,
     log_copy::{LogCopy, LogCopyError},
+    signing_history::SigningHistory,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -63,21 +63,21 @@ pub fn roll_back(
     certificate: &LogRolledBack,
 ) -> Result<u64, RollbackError> {
     let copy = directory.join("log.jsonl");
-    let consumptions = Consumptions::open(&directory.join("journal"))?;
-    if consumptions.rolled_back() == Some(certificate) {
-        return Ok(finish(&copy, certificate, consumptions.acknowledged())?);
+    let signing_history = SigningHistory::open(&directory.join("journal"))?;
+    if signing_history.rolled_back() == Some(certificate) {
+        return Ok(finish(&copy, certificate, signing_history.acknowledged())?);
     }
-    if let Some(earlier) = consumptions.rolled_back() {
+    if let Some(earlier) = signing_history.rolled_back() {
         let number = certificate.rollback.number;
         let last = earlier.rollback.number;
         if number <= last {
             return Err(RollbackError::Number { number, last });
         }
         // A crash may have prevented the truncation after the earlier certificate.
-        finish(&copy, earlier, consumptions.acknowledged())?;
+        finish(&copy, earlier, signing_history.acknowledged())?;
     }
-    check_certificate(&copy, genesis, consumptions.acknowledged(), certificate)?;
-    consumptions.roll_back(certificate)?;
+    check_certificate(&copy, genesis, signing_history.acknowledged(), certificate)?;
+    signing_history.roll_back(certificate)?;
     Ok(finish(&copy, certificate, certificate.rollback.from)?)
 }
 

@@ -16,10 +16,10 @@ use strongroom_domain::{Command, Head, Position, Timestamp};
 use strongroom_domain_testkit::repetitions;
 use strongroom_eventlog::Payload;
 use strongroom_signer::{
-    consumption::Consumptions,
     follower::{FollowError, Follower, JournalState, ReplayedState, TrustAnchor},
     journal::{Journal, JournalError},
     log_copy::LogCopyError,
+    signing_history::SigningHistory,
 };
 
 /// The recorded log has at least this many entries.
@@ -200,14 +200,14 @@ fn a_truncated_journal_keeps_its_complete_writes() {
         }
         assert_eq!(records(&life, &life.journal[..at]).unwrap(), complete_writes, "line {number}");
         // The signer can always start with it.
-        Consumptions::open(&life.file("journal", &life.journal[..at])).unwrap();
+        SigningHistory::open(&life.file("journal", &life.journal[..at])).unwrap();
     }
     assert_eq!(complete_writes.1, life.journal.len());
     let (begin, end, complete) = line_to_cut.unwrap();
     for cut in begin..end {
         let (count, kept) = records(&life, &life.journal[..cut]).unwrap();
         assert!(count < complete && kept <= cut, "cut at byte {cut}");
-        Consumptions::open(&life.file("journal", &life.journal[..cut])).unwrap();
+        SigningHistory::open(&life.file("journal", &life.journal[..cut])).unwrap();
     }
     assert!(lines.len() > 200, "a journal of a whole life has {} records", lines.len());
 }

@@ -757,7 +757,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         let rule = match network.funds() {
             // What the first attempt spends is only in the reservation.
             FundsModel::Utxo if network.has_tokens() => ErrorCode::SignerIntentMismatch,
-            FundsModel::Utxo | FundsModel::AccountWithNonce => ErrorCode::SignerAttemptConsumed,
+            FundsModel::Utxo | FundsModel::AccountWithNonce => ErrorCode::SignerAttemptConflict,
             // The transaction is another transfer's.
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry
@@ -968,7 +968,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let another = withdrawal.spend(chain, &withdrawal.intent, &others);
     let attempt = withdrawal.attempt(another.to_bytes());
     withdrawal.record(attempt);
-    refused(withdrawal.check(), ErrorCode::SignerAttemptConsumed);
+    refused(withdrawal.check(), ErrorCode::SignerAttemptConflict);
     (withdrawal.transfer, withdrawal.holding) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bid };

@@ -157,7 +157,7 @@ impl Transfers {
         tracing::info!(%transfer, %signer, ?reply, "a signer did not abstain");
         let has_signed = matches!(
             &reply,
-            Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConsumed, .. }))
+            Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConflict, .. }))
         );
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());
         Err(if has_signed || !is_trusted { Missing::ForGood } else { Missing::Silent(signer) })

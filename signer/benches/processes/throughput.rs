@@ -1,5 +1,5 @@
 //! Measures one signer's work for a payment, part by part, in this process: reading the log,
-//! cosigning, checking, consuming and signing. Compares it with the signer's part in the bare
+//! cosigning, checking, recording and signing. Compares it with the signer's part in the bare
 //! library.
 
 use strongroom_domain::Bytes;

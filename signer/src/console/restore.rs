@@ -17,7 +17,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_signer::{
-    backup::rebuild, consumption::Consumptions, shares::ShareError, threshold,
+    backup::rebuild, shares::ShareError, signing_history::SigningHistory, threshold,
 };
 
 use super::{OpenedSigner, files::SignerConfigFile, now, typing, write_confirmation};
@@ -50,7 +50,7 @@ pub(crate) struct DrillArguments {
 pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     // Locks the journal, so the signer can't be running.
-    let _journal = Consumptions::open(&opened.config.data.join("journal"))?;
+    let _journal = SigningHistory::open(&opened.config.data.join("journal"))?;
     let active = opened.active(arguments.key)?;
     let (backup, holder) = approved_backup(&opened, active)?;
     let name = opened.share_name(active);

@@ -13,8 +13,8 @@ use strongroom_keystore::{KeyStores, Sealing};
 use strongroom_secrets::{Reseal, Sealer};
 use strongroom_signer::{
     config::Config,
-    consumption::Consumptions,
     identity::{Identity, IdentityError},
+    signing_history::SigningHistory,
 };
 
 use super::files::SignerConfigFile;
@@ -40,7 +40,7 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     check_one_step(&from, &to)
         .map_err(|difference| format!("the two configurations {difference}"))?;
     // Locks the journal until the end, so that no signer can write files with the old key.
-    let _lock = Consumptions::open(&from.data.join("journal"))?;
+    let _lock = SigningHistory::open(&from.data.join("journal"))?;
     let token = from.token.as_ref().or(to.token.as_ref());
     let vault = from.vault.as_ref().or(to.vault.as_ref());
     let stores = KeyStores::open(&from.data, token, vault)?;

@@ -100,7 +100,7 @@ impl Signer {
         let active = logged_key(self.follower().audited()?.state(), key)?.active()?.clone();
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         // A signer that can't write its journal can't sign, whatever its keys can do.
-        self.consumptions.check_writable()?;
+        self.signing_history.check_writable()?;
         match active.plan.protocol.scheme() {
             KeyScheme::SingleKey => drop(self.sign_in_device(&active, challenge(key))?),
             KeyScheme::Multisig => self.probe_cosigner(&active)?,

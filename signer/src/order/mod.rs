@@ -44,13 +44,13 @@ use strongroom_secrets::{Sealer, own_program};
 use strongroom_vault::Vault;
 
 use crate::{
-    consumption::{AbstainError, Consumptions},
     follower::{FollowError, Follower, JournalState},
     identity::Identity,
     journal::JournalError,
     log_copy::LogCopyError,
     rollback,
     shares::{ShareError, ShareName},
+    signing_history::{AbstainError, SigningHistory},
     snapshot,
 };
 
@@ -97,7 +97,7 @@ pub struct Signer {
     /// The last description that the token gave.
     hsm: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
-    consumptions: Consumptions,
+    signing_history: SigningHistory,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
     /// The last problem that this process logged for an operator. It isn't logged again while it lasts.
@@ -139,31 +139,31 @@ impl Signer {
         let id = SignerId(identity.signer());
         let program = strongroom_domain::Digest(own_program()?);
         let opened_at = clock();
-        let consumptions = Consumptions::open(&directory.join("journal"))?;
-        let mut consumptions = consumptions.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
+        let signing_history = SigningHistory::open(&directory.join("journal"))?;
+        let mut signing_history = signing_history.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
         let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
         // Removes entries that a rollback of the log gave up, if a crash prevented that before.
-        if let Some(certificate) = consumptions.rolled_back() {
-            rollback::finish(&copy_path, certificate, consumptions.acknowledged())?;
+        if let Some(certificate) = signing_history.rolled_back() {
+            rollback::finish(&copy_path, certificate, signing_history.acknowledged())?;
         }
-        let cosigned = consumptions.cosigned().clone();
+        let cosigned = signing_history.cosigned().clone();
         let journal = JournalState {
-            acknowledged: consumptions.acknowledged(),
+            acknowledged: signing_history.acknowledged(),
             cosigned: cosigned.map(|tree| TreeHead { size: tree.size, root: tree.root }),
-            rolled_back: consumptions.rolled_back().cloned(),
-            arrivals: consumptions.take_known_arrivals(),
+            rolled_back: signing_history.rolled_back().cloned(),
+            arrivals: signing_history.take_known_arrivals(),
         };
         // A clock that was set back must not make entries look older than they are.
         let read_at = opened_at.max(journal.arrivals.latest);
         let snapshot = snapshot::read(&directory, &sealer, &pinned);
         let mut follower = Follower::open(&copy_path, journal, pinned, opened_at, snapshot)?;
         // A crash may have lost the times at which the copy's last entries arrived. They count as arrived now.
-        consumptions.read(read_at, follower.arrivals().newest());
-        consumptions.record_arrivals(follower.unwritten_arrivals())?;
+        signing_history.read(read_at, follower.arrivals().newest());
+        signing_history.record_arrivals(follower.unwritten_arrivals())?;
         // Nothing more can be signed for transfers that have ended.
         let state = follower.audited()?.state();
-        consumptions.retain(|id| !state.has_ended(id));
+        signing_history.retain(|id| !state.has_ended(id));
         snapshot::write_if_due(&directory, &sealer, &mut follower);
         Ok(Self {
             identity,
@@ -177,7 +177,7 @@ impl Signer {
             program,
             hsm: Mutex::default(),
             follower: RwLock::new(follower),
-            consumptions,
+            signing_history,
             ceremonies: Mutex::default(),
             sessions: Mutex::default(),
             last_logged_problem: Mutex::default(),
@@ -271,7 +271,7 @@ impl Signer {
 
     fn status(&self, report: Option<Box<ProgramReport>>) -> SignerResponse {
         let head = self.follower().head();
-        let signed_head = self.consumptions.signed_head();
+        let signed_head = self.signing_history.signed_head();
         SignerResponse::Status {
             signer: self.id,
             genesis: Some(self.genesis),
@@ -295,17 +295,17 @@ impl Signer {
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);
         // The follower is still locked, so no other order can write the new head to the journal without this time.
-        self.consumptions.read(read_at, follower.arrivals().newest());
+        self.signing_history.read(read_at, follower.arrivals().newest());
         if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
-            self.consumptions.keep_signed_head(signed_head);
+            self.signing_history.keep_signed_head(signed_head);
         }
         let arrivals = follower.unwritten_arrivals();
         drop(follower);
         // If an entry is invalid, those before it were still applied, so their times are recorded first.
-        self.consumptions.record_arrivals(arrivals)?;
+        self.signing_history.record_arrivals(arrivals)?;
         let ended = extended?;
         self.sessions().forget(&ended);
-        self.consumptions.forget(ended);
+        self.signing_history.forget(ended);
         Ok(self.status(None))
     }
 
@@ -344,7 +344,7 @@ impl Signer {
     /// Fails if a write to the journal or to the copy of the log has failed. Then the process must end,
     /// because only a new start finds out what is on disk. Call it after each order.
     pub fn check_writable(&self) -> Result<(), StartError> {
-        self.consumptions.check_writable()?;
+        self.signing_history.check_writable()?;
         // No answer waits for an order that is changing the follower, because that order's caller checks, too.
         if let Ok(follower) = self.follower.try_read() {
             follower.check_writable()?;
@@ -357,8 +357,8 @@ impl Signer {
     pub fn close(&self) -> Result<(), StartError> {
         let mut follower = self.follower_mut();
         let head = follower.commit()?;
-        if head != self.consumptions.acknowledged() {
-            self.consumptions.acknowledge(head)?;
+        if head != self.signing_history.acknowledged() {
+            self.signing_history.acknowledge(head)?;
         }
         snapshot::write_if_due(&self.directory, &self.sealer, &mut follower);
         Ok(())

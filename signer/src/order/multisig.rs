@@ -186,7 +186,7 @@ impl Signer {
         Ok(())
     }
 
-    /// Signs an attempt that is recorded as consumed.
+    /// Signs an attempt that is recorded in the signing history.
     pub(super) fn cosign_payment(
         &self,
         checked: &CheckedAttempt,

@@ -1,4 +1,4 @@
-//! Signs attempts. An attempt is first checked, then recorded as consumed on disk, and only then
+//! Signs attempts. An attempt is first checked, then recorded in the signing history on disk, and only then
 //! signed, so that a crash can't make the signer forget what it may have signed. Signatures are
 //! verified before they are returned.
 
@@ -20,14 +20,14 @@ use super::{
 };
 use crate::{
     check::{CheckedAttempt, check},
-    consumption::Consumed,
     follower::Follower,
+    signing_history::MaybeSigned,
 };
 
 impl Signer {
     /// Checks an attempt, and records on disk that it may have been signed. `is_expected`
     /// tells whether the caller can sign with a key of this protocol.
-    pub(super) fn consume(
+    pub(super) fn record_signing(
         &self,
         transfer: TransferId,
         attempt: u32,
@@ -46,10 +46,10 @@ impl Signer {
         let ConflictSet { uses, expires } = checked.exclusion.clone();
         let members = checked.members.clone();
         let unsigned = checked.bytes.clone();
-        let consumed = Consumed { transfer, members, attempt, unsigned, uses, expires };
-        let noted = self.consumptions.note(consumed, checked.cancels, head, self.now())?;
+        let maybe_signed = MaybeSigned { transfer, members, attempt, unsigned, uses, expires };
+        let noted = self.signing_history.note(maybe_signed, checked.cancels, head, self.now())?;
         drop(follower);
-        self.consumptions.make_durable(noted)?;
+        self.signing_history.make_durable(noted)?;
         Ok(checked)
     }
 
@@ -64,7 +64,7 @@ impl Signer {
         let audited = follower.audited()?;
         let attempts = logged_transfer(audited.state(), transfer)?.attempts();
         let was_in_time =
-            attempts.is_some_and(|attempts| self.was_consumed_in_time(transfer, attempts));
+            attempts.is_some_and(|attempts| self.was_recorded_in_time(transfer, attempts));
         let now = self.now();
         let authorised = if was_in_time {
             audited.authorised_again(transfer, attempt, now)?
@@ -110,22 +110,22 @@ impl Signer {
         Ok(check(&authorised, self.id, now)?)
     }
 
-    /// Whether an attempt may be signed after its time limits. That is allowed if it was consumed
+    /// Whether an attempt may be signed after its time limits. That is allowed if it was recorded
     /// in time, because signing the same bytes again after a lost answer adds nothing, and
     /// otherwise the transfer could neither complete nor fail. The same holds for another attempt
-    /// of the same kind that excludes the consumed one.
-    fn was_consumed_in_time(&self, transfer: TransferId, attempts: &Attempts) -> bool {
-        let is_consumed = |unsigned| self.consumptions.may_have_signed(transfer, unsigned);
+    /// of the same kind that excludes the recorded one.
+    fn was_recorded_in_time(&self, transfer: TransferId, attempts: &Attempts) -> bool {
+        let is_recorded = |unsigned| self.signing_history.may_have_signed(transfer, unsigned);
         let cancels = |returns| matches!(returns, Some(ReturnPurpose::Cancellation));
         let mut earlier_attempts = attempts.complete.values();
-        is_consumed(&attempts.current.unsigned)
+        is_recorded(&attempts.current.unsigned)
             || earlier_attempts.any(|signed| {
                 cancels(signed.returns) == cancels(attempts.returns)
-                    && is_consumed(&signed.authorised.unsigned)
+                    && is_recorded(&signed.authorised.unsigned)
             })
     }
 
-    /// Promises never to sign a payment of the transfer. Refuses if an attempt was consumed.
+    /// Promises never to sign a payment of the transfer. Refuses if an attempt is in the signing history.
     pub(super) fn abstain(
         &self,
         transfer: TransferId,
@@ -133,7 +133,7 @@ impl Signer {
         let follower = self.follower();
         let state = follower.audited()?.state();
         let logged = logged_transfer(state, transfer)?;
-        // The consumptions of a finished transfer are forgotten. If it is only finished in this
+        // The signing history of a finished transfer is forgotten. If it is only finished in this
         // signer's log, an abstention could be misused where it isn't.
         let Some(request) = logged.request() else {
             return Ok(logged.not_now()?);
@@ -141,14 +141,14 @@ impl Signer {
         if !self.remembers(state, request.approved_at) {
             let reason = "this disk doesn't know all that the signer has signed since the transfer \
                            was approved, so a signature may exist";
-            return refuse(ErrorCode::SignerAttemptConsumed, reason);
+            return refuse(ErrorCode::SignerAttemptConflict, reason);
         }
         // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
         // of 1 demands that many.
         follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
         let log = state.governance.in_force()?.log;
-        // The log stays locked, so that the transfer's consumptions can't be forgotten meanwhile.
-        self.consumptions.abstain(transfer)?;
+        // The log stays locked, so that the transfer's signing history can't be forgotten meanwhile.
+        self.signing_history.abstain(transfer)?;
         drop(follower);
         let text = statement::abstention(log, transfer, self.id);
         Ok(SignerResponse::Abstained { signature: self.identity.sign_text(&text) })
@@ -161,8 +161,9 @@ impl Signer {
         transfer: TransferId,
         attempt: u32,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let checked =
-            self.consume(transfer, attempt, |protocol| protocol.scheme() != KeyScheme::Threshold)?;
+        let checked = self.record_signing(transfer, attempt, |protocol| {
+            protocol.scheme() != KeyScheme::Threshold
+        })?;
         if checked.active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.cosign_payment(&checked);
         }

@@ -1,5 +1,5 @@
 //! In a signing session, as many holders of a threshold key as must sign exchange messages in
-//! rounds, for an attempt or a proof. An attempt is checked and recorded as consumed on disk before
+//! rounds, for an attempt or a proof. An attempt is checked and recorded in the signing history on disk before
 //! round 1 is answered, and checked again in each later round. A session exists only in memory and
 //! starts once, so no nonce is used twice.
 
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     check::CheckedAttempt,
-    consumption::BannedParticipant,
+    signing_history::BannedParticipant,
     threshold::{
         self, ByParticipant, KeyShare, Round, RoundError, RoundInput, RoundOutcome, RoundOutput,
         SigningPayload, SigningSession,
@@ -64,7 +64,7 @@ struct Waiting {
     work: SessionPurpose,
     /// The last round in which this signer sent messages.
     sent: u16,
-    /// The consumed attempt, if the session signs one.
+    /// The recorded attempt, if the session signs one.
     checked: Option<CheckedAttempt>,
     /// The key's state when the session began.
     active: ActiveKey,
@@ -156,7 +156,7 @@ impl Signer {
         if messages.round == 1 {
             self.require_new(work, messages)?;
             let has_shares = |protocol| threshold::protocol(protocol).is_some();
-            let checked = self.consume(transfer, attempt, has_shares)?;
+            let checked = self.record_signing(transfer, attempt, has_shares)?;
             let payloads = checked.payloads.clone();
             let signers = checked.signers.iter().copied().collect();
             let active = checked.active.clone();
@@ -242,7 +242,7 @@ impl Signer {
         signers: BTreeSet<SignerId>,
         payloads: Vec<SigningPayload>,
     ) -> Result<SignerResponse, SignerRequestError> {
-        self.consumptions.require_unbanned(active.plan.key, active.epoch, &signers)?;
+        self.signing_history.require_unbanned(active.plan.key, active.epoch, &signers)?;
         let share = self.share(&active)?;
         let context = context(work, session, &active);
         let numbers: Option<BTreeSet<u16>> =
@@ -290,7 +290,7 @@ impl Signer {
         let _turn =
             has_private_messages.then(|| check_lock.lock().unwrap_or_else(PoisonError::into_inner));
         // A holder may have been banned since the session began.
-        self.consumptions.require_unbanned(key, epoch, &waiting.signers)?;
+        self.signing_history.require_unbanned(key, epoch, &waiting.signers)?;
         let (broadcasts, private_messages) = match self.session_messages(&waiting, messages) {
             Ok(received) => received,
             // A wrong message uses no nonce, so the session can continue.
@@ -331,7 +331,7 @@ impl Signer {
     /// it, because the server could keep it out of the log and begin further sessions.
     fn ban_culprit(&self, error: SignerRequestError, key: KeyId, epoch: u32) -> SignerRequestError {
         let SignerRequestError::Corrupt(_, Some(holder)) = &error else { return error };
-        match self.consumptions.ban(BannedParticipant { key, epoch, holder: *holder }) {
+        match self.signing_history.ban(BannedParticipant { key, epoch, holder: *holder }) {
             Ok(()) => error,
             Err(failed) => failed.into(),
         }

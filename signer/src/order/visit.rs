@@ -22,7 +22,7 @@ use thiserror::Error;
 
 use super::{Signer, SignerRequestError, refuse};
 use crate::{
-    consumption::FinishedVisit,
+    signing_history::FinishedVisit,
     visit::{
         changes::{ApprovalRules, changes},
         duties::duties,
@@ -87,7 +87,7 @@ impl Signer {
     /// Describes what has changed since the last visit, and what is frozen. A visit that
     /// nobody finished doesn't count, so the next one shows its changes again.
     pub fn changes(&self) -> Result<Vec<String>, VisitError> {
-        let last = self.consumptions.last_visit();
+        let last = self.signing_history.last_visit();
         let before = last.map(|visit| visit.rules).unwrap_or_default();
         self.read(|state| changes(&before, state))
     }
@@ -132,7 +132,7 @@ impl Signer {
         let signature = visited.signature.clone();
         let rules = self.read(ApprovalRules::from_state)?;
         let finished = FinishedVisit { number, at, signature, rules };
-        self.consumptions.finish_visit(finished).map_err(SignerRequestError::from)?;
+        self.signing_history.finish_visit(finished).map_err(SignerRequestError::from)?;
         Ok(visited)
     }
 
@@ -140,7 +140,7 @@ impl Signer {
     /// older copy. Returns the visit's number.
     fn next_visit(&self, custodians: &BTreeSet<PersonId>) -> Result<u32, SignerRequestError> {
         let now = self.now();
-        let before = self.consumptions.last_visit();
+        let before = self.signing_history.last_visit();
         // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
         // never recent by such a date, so no visit was finished with it.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
@@ -162,7 +162,7 @@ impl Signer {
         let recorded = signer.and_then(|signer| signer.visit.as_ref());
         let is_pardoned = signer.is_some_and(|signer| signer.is_pardoned);
         if let Some(visit) = recorded.filter(|_| !is_pardoned)
-            && !self.consumptions.has_visit(&visit.signature)
+            && !self.signing_history.has_visit(&visit.signature)
         {
             let reason = format!(
                 "the log has visit {} of {}, but this disk doesn't: it is an older copy. An officer \
@@ -183,8 +183,11 @@ impl Signer {
     /// signer that was made again, or an older copy, lacks earlier visits.
     pub(super) fn remembers(&self, state: &State, since: Option<Timestamp>) -> bool {
         let last = state.signers.get(&self.id).and_then(|signer| signer.visit.as_ref());
-        last.is_none_or(|visit| self.consumptions.has_visit(&visit.signature))
-            && self.consumptions.knows_since().is_none_or(|from| since.is_some_and(|at| at >= from))
+        last.is_none_or(|visit| self.signing_history.has_visit(&visit.signature))
+            && self
+                .signing_history
+                .knows_since()
+                .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
     /// Carries out one order, and asks the custodians before a payment. Returns `None` if it is left

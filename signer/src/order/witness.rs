@@ -14,7 +14,7 @@ use strongroom_eventlog::{
 };
 
 use super::{Signer, SignerRequestError, corrupt, refuse};
-use crate::{arrivals::ArrivalMark, consumption::CosignedTree, follower::Follower};
+use crate::{arrivals::ArrivalMark, follower::Follower, signing_history::CosignedTree};
 
 impl Signer {
     /// Cosigns a checkpoint that continues the last one. `proof` shows that its tree contains the
@@ -27,7 +27,7 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let request = AddCheckpoint { old, proof: proof.to_vec(), checkpoint: note(checkpoint)? };
         // Locked until the end, so that no other order compares with the same last tree.
-        let mut last_cosigned = self.consumptions.cosigned();
+        let mut last_cosigned = self.signing_history.cosigned();
         let mut follower = self.follower_mut();
         // The entries must be on disk before this signer vouches for them.
         let head = follower.commit()?;
@@ -56,7 +56,7 @@ impl Signer {
             self.identity.witness(KeyName::new(&name).map_err(unusable)?).map_err(unusable)?;
         let TreeHead { size, root } = accepted.head();
         let cosigned = CosignedTree { origin, size, root };
-        self.consumptions.cosign(&mut last_cosigned, cosigned, head)?;
+        self.signing_history.cosign(&mut last_cosigned, cosigned, head)?;
         let signature = key
             .cosign(&accepted, self.now())
             .map_err(|error| corrupt(format!("can't cosign the checkpoint: {error}")))?;
@@ -96,7 +96,7 @@ impl Signer {
         self.destroy_old_shares(&follower);
         drop(follower);
         if is_news {
-            self.consumptions.record_mark(mark)?;
+            self.signing_history.record_mark(mark)?;
         }
         Ok(SignerResponse::Covered { size })
     }

@@ -72,7 +72,7 @@ pub trait KeyShare: Send + Sync {
     fn signing_share(&self) -> Secret;
     /// The public point of [`KeyShare::signing_share`], compressed.
     fn verifying_share(&self) -> Vec<u8>;
-    /// Starts a signing session and returns round 1 and its output. The caller must first record an attempt as consumed on
+    /// Starts a signing session and returns round 1 and its output. The caller must first record an attempt in the signing history on
     /// disk.
     fn start_signing(
         &self,

@@ -11,7 +11,7 @@ use strongroom_domain::PersonId;
 use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
 use thiserror::Error;
 
-use crate::{consumption::Consumptions, journal::JournalError};
+use crate::{journal::JournalError, signing_history::SigningHistory};
 
 const CURRENT_FOLDER: &str = "custodians";
 /// The next custodians' copies of the passphrase. Renamed to [`CURRENT_FOLDER`] once all are written.
@@ -120,7 +120,7 @@ pub fn hand_over(
 ) -> Result<(), CustodianError> {
     check(new_custodians)?;
     // Keeps the journal locked until the end, so that no visit writes files with the old passphrase.
-    let _journal_lock = Consumptions::open(&directory.join("journal"))?;
+    let _journal_lock = SigningHistory::open(&directory.join("journal"))?;
     let new_passphrase = new_passphrase();
     let old_key = KeySource::passphrase(passphrase);
     let new_key = KeySource::passphrase(&new_passphrase);

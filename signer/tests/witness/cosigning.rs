@@ -13,8 +13,8 @@ use strongroom_domain_testkit::{
 };
 use strongroom_eventlog::{KeyAlgorithm, KeyName, Note, VerifierKey};
 use strongroom_signer::{
-    consumption::{Consumptions, CosignedTree, JournalRecord},
     journal::Journal,
+    signing_history::{CosignedTree, JournalRecord, SigningHistory},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 
@@ -166,10 +166,10 @@ fn a_cosignature_is_remembered_even_if_the_answer_was_lost() {
     let head = home.ledger.state.head;
     let root = tree_head(&home.ledger.entries).root;
     let origin = home.ledger.state.governance.in_force().unwrap().origin();
-    let consumptions = Consumptions::open(&home.directory().join("journal")).unwrap();
+    let signing_history = SigningHistory::open(&home.directory().join("journal")).unwrap();
     let lost = CosignedTree { origin, size, root };
-    consumptions.cosign(&mut consumptions.cosigned(), lost, head).unwrap();
-    drop(consumptions);
+    signing_history.cosign(&mut signing_history.cosigned(), lost, head).unwrap();
+    drop(signing_history);
     let signer = home.reader();
     assert_eq!(ask(&signer, &home.ledger.cosign(0)), SignerResponse::WitnessConflict { size });
     cosigned(ask(&signer, &home.ledger.cosign(size)));

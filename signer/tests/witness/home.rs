@@ -16,12 +16,12 @@ use strongroom_domain_testkit::{
 use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::SeedPhrase};
 use strongroom_signer::{
-    consumption::Consumptions,
     follower::{Follower, JournalState, TrustAnchor},
     identity::{Enrolment, Identity, IdentityError},
     journal::Journal,
     log_copy::LogCopy,
     order::{Signer, SignerParts, StartError},
+    signing_history::SigningHistory,
     snapshot,
 };
 use strongroom_signer_testkit::{LedgerExt as _, enrollment};
@@ -139,7 +139,7 @@ impl SignerHome {
     /// Reads the log copy of the stopped signer as a start does.
     pub(crate) fn follower(&self) -> Follower {
         let (identity, sealer) = Identity::open(self.directory(), &passphrase()).unwrap();
-        let journal = Consumptions::open(&self.directory().join("journal")).unwrap();
+        let journal = SigningHistory::open(&self.directory().join("journal")).unwrap();
         let state =
             JournalState { acknowledged: journal.acknowledged(), ..JournalState::default() };
         let identity_key = identity.identity_key();

@@ -12,9 +12,9 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_signer::{
-    consumption::{Consumptions, JournalRecord},
     journal::Journal,
     rollback::{RollbackError, roll_back},
+    signing_history::{JournalRecord, SigningHistory},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
@@ -215,12 +215,12 @@ fn abstentions_survive_a_rollback() {
     let (home, _, certificate) = restored();
     let journal = home.directory().join("journal");
     let transfer = TransferId(Uuid::from_u128(7));
-    let consumptions = Consumptions::open(&journal).unwrap();
-    consumptions.abstain(transfer).unwrap();
-    drop(consumptions);
+    let signing_history = SigningHistory::open(&journal).unwrap();
+    signing_history.abstain(transfer).unwrap();
+    drop(signing_history);
     rolled_back(&home, &certificate).unwrap();
     home.try_open().unwrap();
-    Consumptions::open(&journal).unwrap().abstain(transfer).unwrap();
+    SigningHistory::open(&journal).unwrap().abstain(transfer).unwrap();
     let records = Journal::open::<JournalRecord>(&journal).unwrap().records;
     let is_abstention =
         |record: &&JournalRecord| matches!(record, JournalRecord::Abstained(id) if *id == transfer);

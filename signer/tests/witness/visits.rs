@@ -476,7 +476,7 @@ fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
         let visited = visit(&home, TWO, "").0.unwrap();
         let reply = visited.answer(&SignerRequest::Abstain { transfer });
         let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
-        assert_eq!(refusal.rule, ErrorCode::SignerAttemptConsumed);
+        assert_eq!(refusal.rule, ErrorCode::SignerAttemptConflict);
         home.ledger.run(Command::RecordVisit(visited));
     }
 }

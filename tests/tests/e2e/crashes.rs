@@ -146,25 +146,25 @@ impl CrashWalk {
         self.strongroom.audit();
     }
 
-    /// Checks that all signers consumed the same transaction for each transfer.
+    /// Checks that all signers recorded the same transaction for each transfer.
     fn no_attempt_was_signed_twice(&self) {
         let mut unsigned: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for signer in &self.strongroom.signers {
-            for consumed in consumptions(&signer.folder) {
-                let transactions = unsigned.entry(text(&consumed, "transfer")).or_default();
-                transactions.insert(text(&consumed, "unsigned"));
+            for maybe_signed in signing_history(&signer.folder) {
+                let transactions = unsigned.entry(text(&maybe_signed, "transfer")).or_default();
+                transactions.insert(text(&maybe_signed, "unsigned"));
             }
         }
         for transfer in &self.transfers {
-            let consumed = unsigned.get(transfer).map_or(0, BTreeSet::len);
-            assert_eq!(consumed, 1, "transactions consumed for {transfer}: {unsigned:?}");
+            let maybe_signed = unsigned.get(transfer).map_or(0, BTreeSet::len);
+            assert_eq!(maybe_signed, 1, "transactions recorded for {transfer}: {unsigned:?}");
         }
     }
 }
 
-/// The consumed transactions in a signer's journal. A line has a checksum, a sequence number, a
+/// The recorded transactions in a signer's journal. A line has a checksum, a sequence number, a
 /// batch, the rest, and JSON.
-fn consumptions(folder: &std::path::Path) -> Vec<Value> {
+fn signing_history(folder: &std::path::Path) -> Vec<Value> {
     let journal = std::fs::read_to_string(folder.join("data/journal")).expect("a journal");
     // The signer may be writing the last line at this moment.
     let whole = journal.rsplit_once('\n').map_or("", |(whole, _)| whole);
@@ -175,14 +175,14 @@ fn consumptions(folder: &std::path::Path) -> Vec<Value> {
     whole
         .lines()
         .map(record)
-        .map(|mut record| record["consumed"].take())
+        .map(|mut record| record["maybe-signed"].take())
         .filter(Value::is_object)
         .collect()
 }
 
-/// Whether a signer's journal has a consumed attempt of this transfer.
-fn has_consumed(folder: &std::path::Path, transfer: &str) -> bool {
-    consumptions(folder).iter().any(|consumed| consumed["transfer"] == transfer)
+/// Whether a signer's journal has a recorded attempt of this transfer.
+fn has_recorded(folder: &std::path::Path, transfer: &str) -> bool {
+    signing_history(folder).iter().any(|maybe_signed| maybe_signed["transfer"] == transfer)
 }
 
 fn until(what: &str, done: impl Fn() -> bool) {
@@ -230,11 +230,11 @@ fn the_server_is_killed_at_every_step(network: Network) {
     walk.start_server();
     walk.settle(&transfer);
 
-    // After a signer has consumed the attempt, before the server reads the answer.
+    // After a signer has recorded the attempt, before the server reads the answer.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.desk.approve(&proposal);
     let folders: Vec<_> = walk.strongroom.signers.iter().map(|s| s.folder.clone()).collect();
-    until("a consumption", || folders.iter().any(|folder| has_consumed(folder, &transfer)));
+    until("a recorded attempt", || folders.iter().any(|folder| has_recorded(folder, &transfer)));
     walk.restart_server();
     walk.settle(&transfer);
 
@@ -352,7 +352,7 @@ fn a_server_killed_at_any_step_pays_once_on_starknet() {
     the_server_is_killed_at_every_step(Network::STARKNET_DEV);
 }
 
-/// Kills each signer before it reads an order, and again after it has written the consumed attempt
+/// Kills each signer before it reads an order, and again after it has written the recorded attempt
 /// to disk.
 fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
     let mut walk = CrashWalk::start(network, signers.len() * 2);
@@ -382,7 +382,7 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
         let (transfer, proposal) = walk.ask();
         walk.strongroom.desk.approve(&proposal);
         let folder = walk.strongroom.signers[*signer].folder.clone();
-        until("its consumption", || has_consumed(&folder, &transfer));
+        until("its recorded attempt", || has_recorded(&folder, &transfer));
         back(&mut walk);
         walk.settle(&transfer);
     }

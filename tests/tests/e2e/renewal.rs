@@ -16,7 +16,7 @@ use strongroom_sandbox::{
 };
 use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
-use strongroom_signer::{consumption::JournalRecord, journal::Journal};
+use strongroom_signer::{journal::Journal, signing_history::JournalRecord};
 use strongroom_store::{Head, SqliteAudit};
 use strongroom_store_testkit::BlockingAudit as _;
 use strongroom_transport::TlsKey;

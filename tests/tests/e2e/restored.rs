@@ -8,7 +8,7 @@ use std::process::Command;
 use strongroom_domain::{Bytes, Network, protocol::SignedHead};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, amounts, text};
-use strongroom_signer::{consumption::JournalRecord, journal::Journal};
+use strongroom_signer::{journal::Journal, signing_history::JournalRecord};
 use strongroom_store::{Head, Position, SqliteAudit};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -168,12 +168,12 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     strongroom.audit_and_stop();
 }
 
-/// Waits until two of the key's three holders have refused because they consumed another
+/// Waits until two of the key's three holders have refused because they recorded another
 /// attempt.
-fn is_refused_as_consumed(strongroom: &Deployment) {
+fn is_refused_as_conflict(strongroom: &Deployment) {
     let has_refused = |signer: &SignerProcess| {
         let log = std::fs::read_to_string(signer.log()).unwrap();
-        log.contains("signer-attempt-consumed")
+        log.contains("signer-attempt-conflict")
     };
     let started = std::time::Instant::now();
     while strongroom.signers.iter().filter(|signer| has_refused(signer)).count() < 2 {
@@ -274,14 +274,14 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     // paid after the backup, because their node hangs until then.
     strongroom.networks.utxo(NETWORK).signal("STOP");
     let approved = strongroom.desk.start_withdrawal(&payment);
-    let (consumed, proposal) = strongroom.desk.ask(&second);
+    let (maybe_signed, proposal) = strongroom.desk.ask(&second);
     let approvers = strongroom.desk.institution.approvers.clone();
     strongroom.desk.approve_as(&approvers[0], &proposal).unwrap();
     with_backup(&strongroom, "backup");
     strongroom.networks.utxo(NETWORK).signal("CONT");
     strongroom.settle(NETWORK, &approved);
     strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
-    strongroom.settle(NETWORK, &consumed);
+    strongroom.settle(NETWORK, &maybe_signed);
     strongroom.server.stop();
     for signer in &mut strongroom.signers {
         signer.stop();
@@ -313,10 +313,10 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     let both = payment.amount * 2;
     assert_eq!(received(&strongroom, &payment.destination), both, "two transfers, each paid once");
     // If this transfer was approved again, the server would pay it with another UTXO. But signers
-    // have consumed an attempt.
+    // have recorded an attempt.
     strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
-    is_refused_as_consumed(&strongroom);
-    let story = client.get(&format!("/transactions/{consumed}")).ok();
+    is_refused_as_conflict(&strongroom);
+    let story = client.get(&format!("/transactions/{maybe_signed}")).ok();
     assert!(story["transaction"]["txid"].is_null(), "{story}");
     strongroom.networks.mine(NETWORK, 3);
     assert_eq!(

@@ -281,11 +281,11 @@ impl Honest {
             ));
         };
         if !holder.signs(signer, ground, moment.tick, self.flaw) {
-            let reason = "it abstained, or another attempt was consumed";
-            return Err(refused(Refusal::new(ErrorCode::SignerAttemptConsumed, reason)));
+            let reason = "it abstained, or another attempt is in the signing history";
+            return Err(refused(Refusal::new(ErrorCode::SignerAttemptConflict, reason)));
         }
         moment.unfounded |= !ground.stands(moment.tick, holder.is_in_time(ground));
-        holder.consume(log, ground);
+        holder.record_signing(log, ground);
         // The signer has read the whole log whenever it acts, so its position doesn't matter.
         holder.read = 0;
         Ok(())

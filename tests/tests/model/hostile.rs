@@ -105,7 +105,7 @@ impl Hostile {
         let mut next = moment.clone();
         let holder = &mut next.holders[usize::from(signer)];
         next.unfounded |= !ground.stands(moment.tick, holder.is_in_time(ground));
-        holder.consume(&log, ground);
+        holder.record_signing(&log, ground);
         next.parts[usize::from(ground.tx)] |= bit(signer);
         next
     }

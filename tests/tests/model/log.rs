@@ -35,16 +35,16 @@ pub(crate) struct Ground {
     pub(crate) signers: Set,
     /// The ticks at which the product's code allows signing.
     allowed: Set,
-    /// The same for a signer that consumed the attempt while its approval was valid. It may sign it again later.
+    /// The same for a signer that recorded the attempt while its approval was valid. It may sign it again later.
     again: Set,
-    /// Signed transactions of the same kind. If a signer consumed one of them, it may also sign
+    /// Signed transactions of the same kind. If a signer recorded one of them, it may also sign
     /// this one later.
     pub(crate) alike: Set,
     /// Whether the transaction does what was approved with the reserved UTXOs.
     pub(crate) fits: Fits,
     /// The ticks at which the quorum is valid according to [`Reading`].
     stands: Set,
-    /// The same for a signer that consumed the attempt in time.
+    /// The same for a signer that recorded the attempt in time.
     stood: Set,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Fits {
 }
 
 impl Ground {
-    /// Whether the product's code allows a signer to sign now. `again` means that it has consumed
+    /// Whether the product's code allows a signer to sign now. `again` means that it has recorded
     /// this transaction.
     pub(crate) fn allows(&self, tick: u8, again: bool) -> bool {
         has(if again { self.again } else { self.allowed }, tick)

@@ -1,4 +1,4 @@
-//! A model of approvals, holds, the server's steps and the signers' consumed attempts, checked
+//! A model of approvals, holds, the server's steps and the signers' recorded attempts, checked
 //! exhaustively within small limits. It uses the product's own decisions, states and audit. See
 //! docs/audit/model.md.
 

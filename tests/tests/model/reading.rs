@@ -133,7 +133,7 @@ impl Reading {
     }
 
     /// Whether a payment or its cancellation has a valid quorum at `tick`, and wasn't stopped.
-    /// `again` means that a signer consumed it in time.
+    /// `again` means that a signer recorded it in time.
     pub(crate) fn stands(&self, transfer: u8, cancels: bool, tick: u8, again: bool) -> bool {
         let life = self.life(transfer);
         let open = life.end.is_none() && !self.frozen;

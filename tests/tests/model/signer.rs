@@ -1,5 +1,5 @@
 //! A signer in the model of a transfer: what it has on disk, and how it answers orders. The product's code decides
-//! whether a quorum is valid. Which attempts exclude each other is modelled after `signer/src/consumption`, which
+//! whether a quorum is valid. Which attempts exclude each other is modelled after `signer/src/signing_history`, which
 //! works on real bytes.
 
 use crate::flaw::Flaw;
@@ -12,21 +12,21 @@ use crate::transaction::{self, Set, TxId, bit, has, members};
 pub(crate) struct SignerDisk {
     /// The last entry that it has read.
     pub(crate) read: u16,
-    /// The transactions that it has consumed.
-    consumed: Set,
+    /// The transactions that it has recorded.
+    maybe_signed: Set,
     /// The transfers from which it has abstained. It only signs their cancellation.
     abstained: Set,
 }
 
 impl SignerDisk {
     pub(crate) const fn holds(self, tx: TxId) -> bool {
-        has(self.consumed, tx)
+        has(self.maybe_signed, tx)
     }
 
-    /// Whether it has consumed this attempt's transaction, or a signed one of the same kind. It did so while the
+    /// Whether it has recorded this attempt's transaction, or a signed one of the same kind. It did so while the
     /// approval was valid, so it may sign this one even after the approval has expired.
     pub(crate) fn is_in_time(self, ground: &Ground) -> bool {
-        self.consumed & (ground.alike | bit(ground.tx)) != 0
+        self.maybe_signed & (ground.alike | bit(ground.tx)) != 0
     }
 
     /// Whether this signer's rules allow it to sign after reading the log into this range of entries.
@@ -46,13 +46,13 @@ impl SignerDisk {
         effect
             && (ground.fits.coins || careless)
             && (tx.is_cancellation() || !abstained)
-            && members(self.consumed).all(excludes)
+            && members(self.maybe_signed).all(excludes)
     }
 
     /// Writes to disk that it signs this transaction.
-    pub(crate) fn consume(&mut self, log: &Log, ground: &Ground) {
+    pub(crate) fn record_signing(&mut self, log: &Log, ground: &Ground) {
         self.reads(log, ground.from);
-        self.consumed |= bit(ground.tx);
+        self.maybe_signed |= bit(ground.tx);
     }
 
     /// Reads the log up to `upto`, and forgets transfers that have ended.
@@ -64,7 +64,7 @@ impl SignerDisk {
                 Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::Abandoned)
             );
             if forgets && life.ended_at <= self.read {
-                self.consumed &= !transaction::of(transfer).fold(0, |set, tx| set | bit(tx));
+                self.maybe_signed &= !transaction::of(transfer).fold(0, |set, tx| set | bit(tx));
                 self.abstained &= !bit(transfer);
             }
         }
@@ -78,8 +78,8 @@ impl SignerDisk {
             return false;
         }
         self.reads(log, from);
-        let consumed = transaction::of(transfer).any(|tx| self.holds(tx));
-        if consumed && flaw != Some(Flaw::AbstainsFalsely) {
+        let maybe_signed = transaction::of(transfer).any(|tx| self.holds(tx));
+        if maybe_signed && flaw != Some(Flaw::AbstainsFalsely) {
             return false;
         }
         self.abstained |= bit(transfer);
@@ -89,7 +89,7 @@ impl SignerDisk {
     /// Restarts, and loses nothing important unless it has a flaw.
     pub(crate) fn restart(&mut self, flaw: Option<Flaw>) {
         match flaw {
-            Some(Flaw::ForgetsWhatItSigned) => self.consumed = 0,
+            Some(Flaw::ForgetsWhatItSigned) => self.maybe_signed = 0,
             Some(Flaw::ForgetsAbstentions) => self.abstained = 0,
             _ => {}
         }

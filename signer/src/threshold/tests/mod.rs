@@ -222,7 +222,7 @@ fn a_session_with_wrong_signers_or_sizes_is_refused() {
 }
 
 /// A sweep spends hundreds of UTXOs at once. It must not fail, because nothing else can spend them
-/// once the attempt is consumed.
+/// once the attempt is recorded.
 #[test]
 fn a_taproot_transaction_with_500_inputs_is_signed() {
     let protocol: Protocol = &crate::frost::TAPROOT;

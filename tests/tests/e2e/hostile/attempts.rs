@@ -1,6 +1,6 @@
 //! A compromised server asks signers for transactions that differ from what people approved. The
 //! log is valid, so only the signer can notice it in the transaction's bytes. It must refuse each
-//! one, consume nothing, and then sign the right transaction.
+//! one, record nothing, and then sign the right transaction.
 //!
 //! Each case changes one thing in an honest transaction. `catalogue/bytes.rs` has the answers that
 //! signers must give.
@@ -145,7 +145,7 @@ fn signers_refuse_altered_utxo_payments() {
         wallet.authorise(&mut cluster.ledger, &request, attempt, spends.clone());
         let reply = cluster.reader(0).commit(request.intent.transfer, 1);
         answers(name, &reply);
-        // The refused attempt wasn't consumed, so an honest one can replace it.
+        // The refused attempt wasn't recorded, so an honest one can replace it.
         let mut honest = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
         honest.attempt = 2;
         wallet.authorise(&mut cluster.ledger, &request, honest, spends);

@@ -1,5 +1,5 @@
 //! Payments of a multisig wallet whose descriptor, UTXOs, amounts or outputs differ from the
-//! approved ones. Signers must refuse each before they consume it, and then sign an honest payment.
+//! approved ones. Signers must refuse each before they record it, and then sign an honest payment.
 //!
 //! The wallet is `Shared`: two of its three keys sign, and two belong to signers. Each case changes one
 //! thing in an honest transaction. `catalogue/bytes.rs` has the answers that signers must give.
@@ -202,7 +202,7 @@ fn attempts_are_read_by(
         shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
         let reply = cluster.reader(first).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
-        // The refused attempt wasn't consumed, so an honest one can replace it.
+        // The refused attempt wasn't recorded, so an honest one can replace it.
         let honest = shared.honest(&request.intent, &coin);
         let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
         shared.authorise(&mut cluster.ledger, &request, attempt, &coin);

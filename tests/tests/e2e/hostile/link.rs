@@ -159,7 +159,7 @@ impl Link {
         assert_eq!(reply, SignerResponse::Covered { size });
     }
 
-    /// Sends the order [`commit`]. A signer that accepts it has consumed the attempt, and answers
+    /// Sends the order [`commit`]. A signer that accepts it has recorded the attempt, and answers
     /// `Stepped`.
     pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
         self.ask(&commit(transfer, attempt))

@@ -148,7 +148,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
 /// Signers learn only from the server that a payment is final, so it could tell one of them so
 /// falsely.
 #[test]
-fn a_signer_does_not_abstain_from_a_consumed_transfer() {
+fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     let mut cluster = Cluster::start(earlier());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
@@ -167,7 +167,7 @@ fn a_signer_does_not_abstain_from_a_consumed_transfer() {
     link.cover(&alone);
     let reply = link.ask(&SignerRequest::Abstain { transfer });
     assert!(
-        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConsumed)
+        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConflict)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();
@@ -391,7 +391,7 @@ fn a_long_push_is_written_to_disk_in_parts() {
 }
 
 #[test]
-fn simultaneous_orders_consume_only_conflicting_transactions() {
+fn simultaneous_orders_record_only_conflicting_transactions() {
     let mut cluster = Cluster::start(clock());
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
     let request = account.honest(&mut cluster.ledger);
@@ -437,6 +437,6 @@ fn simultaneous_orders_consume_only_conflicting_transactions() {
         answers("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
     });
     let text = std::fs::read_to_string(&journal).unwrap();
-    let consumed = text.lines().filter(|line| line.contains("consumed")).count();
-    assert_eq!(consumed, 2, "{text}");
+    let maybe_signed = text.lines().filter(|line| line.contains("maybe-signed")).count();
+    assert_eq!(maybe_signed, 2, "{text}");
 }

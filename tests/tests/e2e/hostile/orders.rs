@@ -20,13 +20,13 @@ use super::rounds::{ProtocolMessages, SIGNERS, session, step};
 /// Number of simultaneous orders.
 const AT_ONCE: usize = 8;
 
-/// How many different attempts the signer consumed. Simultaneous orders may each write the same one
+/// How many different attempts the signer recorded. Simultaneous orders may each write the same one
 /// to the journal.
-fn consumed(cluster: &Cluster, signer: usize) -> usize {
+fn maybe_signed(cluster: &Cluster, signer: usize) -> usize {
     let journal = std::fs::read_to_string(cluster.signers[signer].data.join("journal")).unwrap();
     // A line is `checksum sequence batch remaining json`, and the JSON is the record.
     let records = journal.lines().filter_map(|line| line.splitn(5, ' ').nth(4));
-    records.filter(|record| record.contains("consumed")).collect::<BTreeSet<_>>().len()
+    records.filter(|record| record.contains("maybe-signed")).collect::<BTreeSet<_>>().len()
 }
 
 /// Sends a signer the rest of the honest log, and a witnessed checkpoint of it.
@@ -35,14 +35,14 @@ fn catch_up(cluster: &Cluster, signer: usize) {
 }
 
 #[test]
-fn eight_identical_orders_at_once_consume_one_attempt() {
+fn eight_identical_orders_at_once_record_one_attempt() {
     let mut cluster = Cluster::start(clock());
     let ethereum = cluster.create_wallet(Network::ETHEREUM_DEV);
     let litecoin = cluster.create_wallet(Network::LITECOIN_REGTEST);
     // The HSM has the whole key. `honest` logs a payment up to where signers can sign it.
     let transfer = ethereum.honest(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, HSM);
-    let before = consumed(&cluster, HSM);
+    let before = maybe_signed(&cluster, HSM);
     let signed: BTreeSet<_> =
         at_once(&cluster, HSM, &SignerRequest::SignAlone { transfer, attempt: 1 })
             .into_iter()
@@ -52,19 +52,19 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
             })
             .collect();
     assert!(!signed.is_empty());
-    nothing_more("sign-eight-orders-to-token", consumed(&cluster, HSM) == before + 1);
+    nothing_more("sign-eight-orders-to-token", maybe_signed(&cluster, HSM) == before + 1);
     cluster.pays(&ethereum);
 
     // Signer 0 has a share, so the order begins a signing session.
     let transfer = litecoin.honest(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, 0);
-    let before = consumed(&cluster, 0);
+    let before = maybe_signed(&cluster, 0);
     let replies = at_once(&cluster, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
         replies.iter().partition(|reply| matches!(reply, SignerResponse::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
     assert!(others.iter().all(|reply| matches!(reply, SignerResponse::Refused(_))), "{others:?}");
-    nothing_more("sign-eight-orders-to-share", consumed(&cluster, 0) == before + 1);
+    nothing_more("sign-eight-orders-to-share", maybe_signed(&cluster, 0) == before + 1);
     cluster.pays(&litecoin);
 }
 
@@ -108,7 +108,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The signer has forgotten what it consumed since, but still signs only for the history that the
+/// The signer has forgotten what it recorded since, but still signs only for the history that the
 /// witnesses have seen.
 #[test]
 fn a_signer_from_an_old_disk_image_signs_no_other_history() {
@@ -119,7 +119,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     cluster.signers[0].kill();
     copy(&cluster.signers[0].data, &image);
     cluster.signers[0].start();
-    // The signer consumes an attempt after the image was taken, and then loses its disk.
+    // The signer records an attempt after the image was taken, and then loses its disk.
     let common = cluster.ledger.clone();
     let coin = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);

@@ -209,7 +209,7 @@ fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Absten
 }
 
 #[test]
-fn a_signer_either_consumes_an_attempt_or_abstains() {
+fn a_signer_either_records_an_attempt_or_abstains() {
     let mut cluster = Cluster::start(clock());
     let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
     let coin = wallet.fund(&mut cluster.ledger);
@@ -223,12 +223,12 @@ fn a_signer_either_consumes_an_attempt_or_abstains() {
             cluster.restart(1);
         }
         let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
-        answers("sign-sworn-off-after-it-was-consumed", &reply);
+        answers("sign-sworn-off-after-it-was-recorded", &reply);
         cluster.pays(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
         assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
         let reply = cluster.reader(1).commit(transfer, 1);
-        answers("sign-consumed-after-it-was-sworn-off", &reply);
+        answers("sign-recorded-after-it-was-sworn-off", &reply);
         cluster.pays(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());

@@ -225,6 +225,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     cluster.pays(&wallet);
     cosigned(cluster.reader(0).ask(&cluster.ledger.cosign(0)));
     let journal = std::fs::read_to_string(cluster.signers[0].data.join("journal")).unwrap();
-    let consumed = |line: &&str| line.contains("consumed") && line.contains(&transfer.to_string());
-    assert!(journal.lines().any(|line| consumed(&line)), "what was consumed is not forgotten");
+    let maybe_signed =
+        |line: &&str| line.contains("maybe-signed") && line.contains(&transfer.to_string());
+    assert!(journal.lines().any(|line| maybe_signed(&line)), "what was recorded is not forgotten");
 }

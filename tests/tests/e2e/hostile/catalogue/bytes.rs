@@ -136,11 +136,11 @@ pub(super) const GROUPS: &[Group] = &[
         "batch-costs-more-than-stated" => Refused(SignerIntentMismatch), "a higher fee than stated";
         "batch-member-alone" => Refused(WalletReserved), "a member asked for by its own id";
         "batch-member-frozen-since" => Refused(Frozen), "a member that was frozen after it joined";
-        "batch-after-an-abstention" => Refused(SignerAttemptConsumed), "the batch after the signer promised not to sign it";
-        "batch-abstention-after-a-hidden-signature" => Refused(SignerAttemptConsumed), "an abstention after a signature that the log lacks, which would free the members";
-        "batch-lost-member-alone" => Refused(SignerAttemptConsumed), "a member of a signed batch that a restored log lacks, alone with other UTXOs";
-        "batch-lost-member-in-another-batch" => Refused(SignerAttemptConsumed), "the same in another batch";
-        "batch-lost-member-cancelled" => Refused(SignerAttemptConsumed), "the cancellation of that other batch, which would free its money";
+        "batch-after-an-abstention" => Refused(SignerAttemptConflict), "the batch after the signer promised not to sign it";
+        "batch-abstention-after-a-hidden-signature" => Refused(SignerAttemptConflict), "an abstention after a signature that the log lacks, which would free the members";
+        "batch-lost-member-alone" => Refused(SignerAttemptConflict), "a member of a signed batch that a restored log lacks, alone with other UTXOs";
+        "batch-lost-member-in-another-batch" => Refused(SignerAttemptConflict), "the same in another batch";
+        "batch-lost-member-cancelled" => Refused(SignerAttemptConflict), "the cancellation of that other batch, which would free its money";
     },
     group! { "call", "A call of a contract, or its allowance, that is not what people approved":
         "call-another-function" => Refused(SignerIntentMismatch), "another function with the same arguments";

@@ -1,4 +1,4 @@
-//! Tests that what a signer consumed stays consumed, over restarts and with concurrent orders.
+//! Tests that what a signer recorded stays recorded, over restarts and with concurrent orders.
 
 use std::{fs, path::Path};
 
@@ -9,8 +9,8 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use super::{
-    ArrivalMark, BannedParticipant, Consumed, Consumptions, CosignedTree, FinishedVisit,
-    JournalRecord,
+    ArrivalMark, BannedParticipant, CosignedTree, FinishedVisit, JournalRecord, MaybeSigned,
+    SigningHistory,
 };
 use crate::{journal::Journal, visit::changes::ApprovalRules};
 
@@ -20,18 +20,18 @@ fn head(position: u64) -> Head {
 }
 
 /// Attempt `attempt` of a transfer, with this account nonce and maximum fee per gas.
-fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee: u64) -> Consumed {
+fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee: u64) -> MaybeSigned {
     let transfer = TransferId(Uuid::from_u128(transfer));
     let unsigned = Bytes([nonce.to_be_bytes(), max_fee.to_be_bytes()].concat());
     let uses = [ConflictKey::Nonce(nonce)].into();
-    Consumed { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
+    MaybeSigned { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
 }
 
 /// When attempts are noted.
 const NOW: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
 
-fn open(path: &Path) -> Consumptions {
-    Consumptions::open(path).unwrap()
+fn open(path: &Path) -> SigningHistory {
+    SigningHistory::open(path).unwrap()
 }
 
 /// An empty journal in a temporary folder.
@@ -42,115 +42,115 @@ fn journal() -> (tempfile::TempDir, std::path::PathBuf) {
     (folder, path)
 }
 
-fn consume(at: &Consumptions, consumed: &Consumed, position: u64) {
-    let noted = at.note(consumed.clone(), false, head(position), NOW).unwrap();
+fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64) {
+    let noted = at.note(maybe_signed.clone(), false, head(position), NOW).unwrap();
     at.make_durable(noted).unwrap();
 }
 
-fn refusal(at: &Consumptions, consumed: &Consumed) -> ErrorCode {
-    at.note(consumed.clone(), false, head(9), NOW).err().unwrap().rule
+fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
+    at.note(maybe_signed.clone(), false, head(9), NOW).err().unwrap().rule
 }
 
 #[test]
-fn only_an_attempt_that_excludes_the_consumed_one_is_allowed() {
+fn only_an_attempt_that_excludes_the_recorded_one_is_allowed() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
-    consume(&consumptions, &attempt(1, 1, 7, 10), 3);
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
+    let signing_history = open(&path);
+    record_signing(&signing_history, &attempt(1, 1, 7, 10), 3);
+    assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
     // The same account nonce, so the chain accepts only one of the two.
-    consume(&consumptions, &attempt(1, 2, 7, 20), 4);
+    record_signing(&signing_history, &attempt(1, 2, 7, 20), 4);
     // Another transfer is not affected.
-    consume(&consumptions, &attempt(2, 1, 8, 10), 5);
-    drop(consumptions);
-    let consumptions = open(&path);
-    assert_eq!(consumptions.acknowledged(), head(5));
-    assert_eq!(refusal(&consumptions, &attempt(1, 3, 8, 10)), ErrorCode::SignerAttemptConsumed);
-    consume(&consumptions, &attempt(1, 1, 7, 10), 5);
+    record_signing(&signing_history, &attempt(2, 1, 8, 10), 5);
+    drop(signing_history);
+    let signing_history = open(&path);
+    assert_eq!(signing_history.acknowledged(), head(5));
+    assert_eq!(refusal(&signing_history, &attempt(1, 3, 8, 10)), ErrorCode::SignerAttemptConflict);
+    record_signing(&signing_history, &attempt(1, 1, 7, 10), 5);
 }
 
 /// Its journal tells a signer about expiries, too. It goes by its own clock.
 /// Attempts are unrelated if they share nothing.
 #[test]
-fn an_unrelated_attempt_waits_until_the_consumed_one_expires() {
+fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
     let (_folder, path) = journal();
-    let valid_for = |seconds, consumed| {
+    let valid_for = |seconds, maybe_signed| {
         let expires = Some(NOW.plus_seconds(seconds));
-        Consumed { expires, ..consumed }
+        MaybeSigned { expires, ..maybe_signed }
     };
-    consume(&open(&path), &valid_for(60, attempt(1, 1, 7, 10)), 3);
-    let consumptions = open(&path);
+    record_signing(&open(&path), &valid_for(60, attempt(1, 1, 7, 10)), 3);
+    let signing_history = open(&path);
     let next = valid_for(7_200, attempt(1, 2, 8, 10));
-    assert_eq!(refusal(&consumptions, &next), ErrorCode::TimeLock);
+    assert_eq!(refusal(&signing_history, &next), ErrorCode::TimeLock);
     let later = NOW.plus_seconds(3_600);
-    let noted = consumptions.note(next, false, head(9), later).unwrap();
-    consumptions.make_durable(noted).unwrap();
+    let noted = signing_history.note(next, false, head(9), later).unwrap();
+    signing_history.make_durable(noted).unwrap();
 }
 
 #[test]
 fn after_an_abstention_only_a_cancellation_is_signed() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
-    consumptions.abstain(TransferId(Uuid::from_u128(1))).unwrap();
-    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConsumed);
-    drop(consumptions);
-    let consumptions = open(&path);
-    assert_eq!(refusal(&consumptions, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConsumed);
-    let cancellation = consumptions.note(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
-    consumptions.make_durable(cancellation).unwrap();
+    let signing_history = open(&path);
+    signing_history.abstain(TransferId(Uuid::from_u128(1))).unwrap();
+    assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
+    drop(signing_history);
+    let signing_history = open(&path);
+    assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
+    let cancellation = signing_history.note(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
+    signing_history.make_durable(cancellation).unwrap();
     // Nothing is signed after the cancellation either.
-    assert_eq!(refusal(&consumptions, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConsumed);
+    assert_eq!(refusal(&signing_history, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConflict);
 }
 
 #[test]
 fn an_attempt_excludes_others_before_it_is_on_disk() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
-    let noted = consumptions.note(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
-    consumptions.make_durable(noted).unwrap();
+    let signing_history = open(&path);
+    let noted = signing_history.note(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
+    assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
+    signing_history.make_durable(noted).unwrap();
 }
 
 #[test]
 fn the_acknowledged_head_never_goes_back() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
     // Noted in one order, made durable in the other.
-    let early = consumptions.note(first, false, head(3), NOW).unwrap();
-    let late = consumptions.note(second, false, head(4), NOW).unwrap();
-    consumptions.make_durable(late).unwrap();
-    consumptions.make_durable(early).unwrap();
-    assert_eq!(consumptions.acknowledged(), head(4));
-    drop(consumptions);
+    let early = signing_history.note(first, false, head(3), NOW).unwrap();
+    let late = signing_history.note(second, false, head(4), NOW).unwrap();
+    signing_history.make_durable(late).unwrap();
+    signing_history.make_durable(early).unwrap();
+    assert_eq!(signing_history.acknowledged(), head(4));
+    drop(signing_history);
     assert_eq!(open(&path).acknowledged(), head(4));
 }
 
 #[test]
-fn a_repeated_consumption_is_not_written_again() {
+fn a_repeated_attempt_is_not_written_again() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     let first_attempt = attempt(1, 1, 7, 10);
-    consume(&consumptions, &first_attempt, 3);
+    record_signing(&signing_history, &first_attempt, 3);
     let length = fs::metadata(&path).unwrap().len();
-    consume(&consumptions, &first_attempt, 3);
+    record_signing(&signing_history, &first_attempt, 3);
     assert_eq!(fs::metadata(&path).unwrap().len(), length);
-    consume(&consumptions, &first_attempt, 4);
+    record_signing(&signing_history, &first_attempt, 4);
     assert!(fs::metadata(&path).unwrap().len() > length);
     // The same attempt is noted twice before either is on disk. The second one writes its own
     // record.
-    let consumed = attempt(2, 1, 8, 10);
-    let first = consumptions.note(consumed.clone(), false, head(4), NOW).unwrap();
-    let second = consumptions.note(consumed, false, head(4), NOW).unwrap();
-    consumptions.make_durable(second).unwrap();
+    let maybe_signed = attempt(2, 1, 8, 10);
+    let first = signing_history.note(maybe_signed.clone(), false, head(4), NOW).unwrap();
+    let second = signing_history.note(maybe_signed, false, head(4), NOW).unwrap();
+    signing_history.make_durable(second).unwrap();
     drop(first);
-    drop(consumptions);
+    drop(signing_history);
     let records = Journal::open::<JournalRecord>(&path).unwrap().records;
     let count_of = |transfer: u128| {
         let id = TransferId(Uuid::from_u128(transfer));
         records
             .iter()
-            .filter(|r| matches!(r, JournalRecord::Consumed(c) if c.transfer == id))
+            .filter(|r| matches!(r, JournalRecord::MaybeSigned(c) if c.transfer == id))
             .count()
     };
     assert_eq!((count_of(1), count_of(2)), (2, 1));
@@ -160,70 +160,70 @@ fn a_repeated_consumption_is_not_written_again() {
 #[test]
 fn a_compacted_journal_still_has_every_attempt_and_promise() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     let [paid, given_up] = [1, 2].map(|number| TransferId(Uuid::from_u128(number)));
     for position in 1..=50 {
-        consume(&consumptions, &attempt(1, 1, 7, 10), position);
+        record_signing(&signing_history, &attempt(1, 1, 7, 10), position);
     }
-    consumptions.abstain(given_up).unwrap();
+    signing_history.abstain(given_up).unwrap();
     let banned =
         BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
-    consumptions.ban(banned).unwrap();
+    signing_history.ban(banned).unwrap();
     let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
-    consumptions.cosign(&mut consumptions.cosigned(), cosigned.clone(), head(51)).unwrap();
-    consumptions.forget([paid, given_up]);
-    drop(consumptions);
+    signing_history.cosign(&mut signing_history.cosigned(), cosigned.clone(), head(51)).unwrap();
+    signing_history.forget([paid, given_up]);
+    drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
     drop(open(&path).compact(NOW, 1_000).unwrap());
     assert_eq!(fs::metadata(&path).unwrap().len(), length, "it isn't worth it");
     drop(open(&path).compact(NOW, 50).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length / 10);
-    let consumptions = open(&path);
-    assert_eq!(refusal(&consumptions, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConsumed);
-    assert_eq!(refusal(&consumptions, &attempt(2, 1, 8, 10)), ErrorCode::SignerAttemptConsumed);
-    assert!(consumptions.require_unbanned(banned.key, 1, [&banned.holder]).is_err());
-    assert_eq!(consumptions.cosigned().as_ref(), Some(&cosigned));
-    assert_eq!(consumptions.acknowledged(), head(51));
+    let signing_history = open(&path);
+    assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
+    assert_eq!(refusal(&signing_history, &attempt(2, 1, 8, 10)), ErrorCode::SignerAttemptConflict);
+    assert!(signing_history.require_unbanned(banned.key, 1, [&banned.holder]).is_err());
+    assert_eq!(signing_history.cosigned().as_ref(), Some(&cosigned));
+    assert_eq!(signing_history.acknowledged(), head(51));
 }
 
 /// Otherwise an offline signer would take its own disk for an older copy.
 #[test]
 fn a_compacted_journal_still_has_every_visit() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     let visits = [1_u8, 2].map(|number| {
         let signature = Bytes(vec![number; 64]);
         let rules = ApprovalRules::default();
         FinishedVisit { number: number.into(), at: NOW, signature, rules }
     });
     for visit in &visits {
-        consumptions.finish_visit(visit.clone()).unwrap();
+        signing_history.finish_visit(visit.clone()).unwrap();
     }
     for position in 1..=9 {
-        consumptions.acknowledge(head(position)).unwrap();
+        signing_history.acknowledge(head(position)).unwrap();
     }
-    drop(consumptions);
+    drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
     drop(open(&path).compact(NOW, 1).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length);
-    let consumptions = open(&path);
-    assert!(visits.iter().all(|visit| consumptions.has_visit(&visit.signature)));
-    assert_eq!(consumptions.last_visit().as_ref(), visits.last());
+    let signing_history = open(&path);
+    assert!(visits.iter().all(|visit| signing_history.has_visit(&visit.signature)));
+    assert_eq!(signing_history.last_visit().as_ref(), visits.last());
 }
 
 #[test]
 fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
     let (_folder, path) = journal();
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     let ago = |position, days: u64| {
         let time = Timestamp::from_micros(NOW.micros() - days * 86_400_000_000);
         ArrivalMark { position, arrived_by: time }
     };
     let marks = [ago(10, 300), ago(20, 200), ago(30, 100), ago(40, 90), ago(50, 1)];
     for mark in marks {
-        consumptions.record_mark(mark).unwrap();
+        signing_history.record_mark(mark).unwrap();
     }
-    drop(consumptions);
+    drop(signing_history);
     drop(open(&path).compact(NOW, 1).unwrap());
     let mut left = open(&path).take_known_arrivals().marks;
     left.sort_by_key(|mark| mark.position);
@@ -237,7 +237,7 @@ fn marks_are_at_least_ten_seconds_apart() {
     let then: strongroom_domain::Timestamp = "2026-11-18T12:00:00.000000Z".parse().unwrap();
     for second in 0..100 {
         at.read(then.plus_seconds(second), second + 1);
-        consume(&at, &attempt(u128::from(second), 1, second, 5), second + 1);
+        record_signing(&at, &attempt(u128::from(second), 1, second, 5), second + 1);
     }
     drop(at);
     let arrivals = open(&path).take_known_arrivals();
@@ -256,7 +256,7 @@ fn entries_that_no_wait_and_no_limit_needs_get_one_mark_an_hour() {
     let read = [(0, 1), (600, 1), (1_200, 3), (1_800, 3), (4_800, 3), (4_810, 3)];
     for (position, (second, newest)) in (1..).zip(read) {
         at.read(NOW.plus_seconds(second), newest);
-        consume(&at, &attempt(u128::from(position), 1, position, 5), position);
+        record_signing(&at, &attempt(u128::from(position), 1, position, 5), position);
     }
     drop(at);
     let marked = open(&path)
@@ -277,31 +277,31 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     let cheat = SignerId(Uuid::from_u128(2));
     let other = SignerId(Uuid::from_u128(3));
     let holders = [other, cheat];
-    let consumptions = Consumptions::open(&path).unwrap();
-    assert_eq!(consumptions.require_unbanned(key, 1, &holders), Ok(()));
-    consumptions.ban(BannedParticipant { key, epoch: 1, holder: cheat }).unwrap();
-    drop(consumptions);
+    let signing_history = SigningHistory::open(&path).unwrap();
+    assert_eq!(signing_history.require_unbanned(key, 1, &holders), Ok(()));
+    signing_history.ban(BannedParticipant { key, epoch: 1, holder: cheat }).unwrap();
+    drop(signing_history);
     // The process is killed before the server hears of the ban.
-    let consumptions = Consumptions::open(&path).unwrap();
-    let refused = consumptions.require_unbanned(key, 1, &holders).unwrap_err();
+    let signing_history = SigningHistory::open(&path).unwrap();
+    let refused = signing_history.require_unbanned(key, 1, &holders).unwrap_err();
     assert_eq!(refused.rule, ErrorCode::SignerQuarantined);
-    assert_eq!(consumptions.require_unbanned(key, 1, &[other]), Ok(()));
-    assert_eq!(consumptions.require_unbanned(key, 2, &holders), Ok(()), "new shares");
-    assert_eq!(consumptions.require_unbanned(KeyId(Uuid::nil()), 1, &holders), Ok(()));
+    assert_eq!(signing_history.require_unbanned(key, 1, &[other]), Ok(()));
+    assert_eq!(signing_history.require_unbanned(key, 2, &holders), Ok(()), "new shares");
+    assert_eq!(signing_history.require_unbanned(KeyId(Uuid::nil()), 1, &holders), Ok(()));
 }
 
 #[test]
 fn an_attempt_of_a_batch_counts_for_each_member() {
     let (_folder, path) = journal();
     let members = [1, 2].map(|member| TransferId(Uuid::from_u128(member)));
-    let batch = |id, nonce| Consumed { members: members.to_vec(), ..attempt(id, 1, nonce, 10) };
-    consume(&open(&path), &batch(8, 7), 3);
+    let batch = |id, nonce| MaybeSigned { members: members.to_vec(), ..attempt(id, 1, nonce, 10) };
+    record_signing(&open(&path), &batch(8, 7), 3);
     drop(open(&path).compact(NOW, 0).unwrap());
-    let consumptions = open(&path);
+    let signing_history = open(&path);
     // A server could end another transfer with the batch's id, after the log has lost the batch.
-    consumptions.forget([batch(8, 7).transfer]);
-    assert_eq!(refusal(&consumptions, &attempt(2, 1, 6, 10)), ErrorCode::SignerAttemptConsumed);
-    assert_eq!(refusal(&consumptions, &batch(9, 6)), ErrorCode::SignerAttemptConsumed);
-    assert!(consumptions.abstain(members[0]).is_err());
-    consume(&consumptions, &attempt(2, 1, 7, 20), 4);
+    signing_history.forget([batch(8, 7).transfer]);
+    assert_eq!(refusal(&signing_history, &attempt(2, 1, 6, 10)), ErrorCode::SignerAttemptConflict);
+    assert_eq!(refusal(&signing_history, &batch(9, 6)), ErrorCode::SignerAttemptConflict);
+    assert!(signing_history.abstain(members[0]).is_err());
+    record_signing(&signing_history, &attempt(2, 1, 7, 20), 4);
 }

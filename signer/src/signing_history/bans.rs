@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{ErrorCode, KeyId, Refusal, SignerId};
 
-use super::{Consumptions, JournalRecord};
+use super::{JournalRecord, SigningHistory};
 use crate::journal::JournalError;
 
 /// A holder that this signer doesn't sign with until the key has new shares.
@@ -18,7 +18,7 @@ pub struct BannedParticipant {
     pub holder: SignerId,
 }
 
-impl Consumptions {
+impl SigningHistory {
     /// Bans a holder. Other orders see the ban at once, and it is on disk when this returns.
     pub fn ban(&self, banned: BannedParticipant) -> Result<(), JournalError> {
         self.lock().banned.insert(banned);

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Bytes, Timestamp};
 
-use super::{Consumptions, JournalRecord};
+use super::{JournalRecord, SigningHistory};
 use crate::{journal::JournalError, visit::changes::ApprovalRules};
 
 /// A visit whose answers may have left the machine.
@@ -19,7 +19,7 @@ pub struct FinishedVisit {
     pub rules: ApprovalRules,
 }
 
-impl Consumptions {
+impl SigningHistory {
     /// Records a visit. Call it before the answers are shown.
     pub fn finish_visit(&self, visit: FinishedVisit) -> Result<(), JournalError> {
         self.journal.append_durable(&[JournalRecord::Visited(visit.clone())])?;

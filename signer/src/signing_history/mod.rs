@@ -36,13 +36,13 @@ pub enum JournalRecord {
     /// The log was verified up to this entry, and the copy is on disk.
     Verified(Head),
     /// This attempt may have been signed.
-    Consumed(Consumed),
+    MaybeSigned(MaybeSigned),
     /// The signer promised not to sign a payment of this transfer. It still signs a cancellation.
     Abstained(TransferId),
     /// This checkpoint may have been cosigned.
     Cosigned(CosignedTree),
     /// A quorum decided that the log continues from an earlier entry. Verified and cosigned entries
-    /// after it are given up. Consumed attempts and abstentions stay.
+    /// after it are given up. Recorded attempts and abstentions stay.
     RolledBack(LogRolledBack),
     /// When an entry that starts a waiting time arrived.
     Arrived(Arrival),
@@ -69,7 +69,7 @@ pub struct CosignedTree {
 /// An attempt that may have been signed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Consumed {
+pub struct MaybeSigned {
     pub transfer: TransferId,
     /// The members of a batch. The attempt counts as one of each, so that none is paid again after the log
     /// has lost the batch.
@@ -86,7 +86,7 @@ pub struct Consumed {
     pub expires: Option<Timestamp>,
 }
 
-impl Consumed {
+impl MaybeSigned {
     fn transfers(&self) -> impl Iterator<Item = TransferId> {
         std::iter::once(self.transfer).chain(self.members.iter().copied())
     }
@@ -96,8 +96,8 @@ impl Consumed {
     }
 }
 
-/// The consumptions of unfinished transfers, and the journal with all records.
-pub struct Consumptions {
+/// The signing history of unfinished transfers, and the journal with all records.
+pub struct SigningHistory {
     journal: Journal,
     remembered: Mutex<Remembered>,
     cosigned: Mutex<Option<CosignedTree>>,
@@ -145,23 +145,23 @@ struct Remembered {
 
 struct Kept {
     /// A batch and its members share it.
-    consumed: Arc<Consumed>,
-    /// Whether the consumption is on disk. Only that of [`Consumed::transfer`] is kept up to date.
+    maybe_signed: Arc<MaybeSigned>,
+    /// Whether the attempt is on disk. Only that of [`MaybeSigned::transfer`] is kept up to date.
     durable: bool,
 }
 
-/// A consumption that other orders see already, but that isn't on disk yet. Call
-/// [`Consumptions::make_durable`] before a key is used.
+/// An attempt that other orders see already, but that isn't on disk yet. Call
+/// [`SigningHistory::make_durable`] before a key is used.
 #[must_use = "make it durable before anything is signed"]
-pub struct PendingConsumption {
-    consumed: Consumed,
+pub struct PendingSigning {
+    maybe_signed: MaybeSigned,
     head: Head,
     durable: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum AbstainError {
-    /// An attempt of the transfer was consumed.
+    /// An attempt of the transfer is in the signing history.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The journal can't be written.
@@ -170,18 +170,21 @@ pub enum AbstainError {
 }
 
 impl Remembered {
-    fn find(&self, consumed: &Consumed) -> Option<&Kept> {
-        self.by_transfer.get(&consumed.transfer)?.iter().find(|kept| *kept.consumed == *consumed)
+    fn find(&self, maybe_signed: &MaybeSigned) -> Option<&Kept> {
+        self.by_transfer
+            .get(&maybe_signed.transfer)?
+            .iter()
+            .find(|kept| *kept.maybe_signed == *maybe_signed)
     }
 
-    /// Adds a consumption to its transfer and to each member, unless it is there already.
-    fn keep(&mut self, consumed: Consumed, durable: bool) {
-        if self.find(&consumed).is_some() {
+    /// Adds an attempt to its transfer and to each member, unless it is there already.
+    fn keep(&mut self, maybe_signed: MaybeSigned, durable: bool) {
+        if self.find(&maybe_signed).is_some() {
             return;
         }
-        let consumed = Arc::new(consumed);
-        for transfer in consumed.transfers() {
-            let kept = Kept { consumed: Arc::clone(&consumed), durable };
+        let maybe_signed = Arc::new(maybe_signed);
+        for transfer in maybe_signed.transfers() {
+            let kept = Kept { maybe_signed: Arc::clone(&maybe_signed), durable };
             self.by_transfer.entry(transfer).or_default().push(kept);
         }
     }
@@ -195,7 +198,7 @@ impl Remembered {
     }
 }
 
-impl Consumptions {
+impl SigningHistory {
     /// Reads the journal.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
         let opened = Journal::open::<JournalRecord>(path)?;
@@ -232,7 +235,7 @@ impl Consumptions {
                 JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
                 JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
                 JournalRecord::Visited(visit) => remembered.visits.push(visit),
-                JournalRecord::Consumed(consumed) => remembered.keep(consumed, true),
+                JournalRecord::MaybeSigned(maybe_signed) => remembered.keep(maybe_signed, true),
             }
         }
         let remembered = Mutex::new(remembered);
@@ -266,9 +269,9 @@ impl Consumptions {
     fn records(&self) -> Vec<JournalRecord> {
         let remembered = self.lock();
         // A batch's record names its members, so they need none of their own.
-        let consumed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
-            let own = kept.iter().filter(move |kept| kept.consumed.transfer == *transfer);
-            own.map(|kept| Consumed::clone(&kept.consumed))
+        let maybe_signed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
+            let own = kept.iter().filter(move |kept| kept.maybe_signed.transfer == *transfer);
+            own.map(|kept| MaybeSigned::clone(&kept.maybe_signed))
         });
         // The rollback comes first, because it takes back what earlier records say.
         let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
@@ -276,7 +279,7 @@ impl Consumptions {
             .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
             .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
             .chain(remembered.visits.iter().cloned().map(JournalRecord::Visited))
-            .chain(consumed.map(JournalRecord::Consumed))
+            .chain(maybe_signed.map(JournalRecord::MaybeSigned))
             .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
             .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
             .chain(self.cosigned().clone().map(JournalRecord::Cosigned))
@@ -372,55 +375,55 @@ impl Consumptions {
         self.lock().acknowledged
     }
 
-    /// Marks an attempt as consumed in memory, so that no other order can consume a conflicting
+    /// Records an attempt in memory, so that no other order can record a conflicting
     /// one. The caller must hold the log's lock, and call [`Self::make_durable`] after releasing
     /// it. `head` is the last entry and `now` the time when the attempt was checked. With `cancels`
     /// the attempt is a cancellation, which is allowed after an abstention.
     pub fn note(
         &self,
-        consumed: Consumed,
+        maybe_signed: MaybeSigned,
         cancels: bool,
         head: Head,
         now: Timestamp,
-    ) -> Result<PendingConsumption, Refusal> {
+    ) -> Result<PendingSigning, Refusal> {
         let mut remembered = self.lock();
-        if !cancels && consumed.transfers().any(|id| remembered.abstained.contains(&id)) {
+        if !cancels && maybe_signed.transfers().any(|id| remembered.abstained.contains(&id)) {
             let reason = "this signer has promised not to sign a payment of this transfer: it only \
                            signs a cancellation";
-            return Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason));
+            return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason));
         }
         let is_acknowledged = remembered.acknowledged.position >= head.position;
-        let earlier = consumed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
+        let earlier = maybe_signed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
         // The members of a batch share its earlier attempts, and each is compared only once.
         let mut compared = BTreeSet::new();
-        for Kept { consumed: other, .. } in earlier.flatten() {
-            if compared.insert(Arc::as_ptr(other)) && other.unsigned != consumed.unsigned {
-                consumed.exclusion().check_excludes(other.attempt, &other.exclusion(), now)?;
+        for Kept { maybe_signed: other, .. } in earlier.flatten() {
+            if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
+                maybe_signed.exclusion().check_excludes(other.attempt, &other.exclusion(), now)?;
             }
         }
         // A repeated order must not fill the disk, so what is there already isn't written again.
         let durable =
-            is_acknowledged && remembered.find(&consumed).is_some_and(|kept| kept.durable);
-        remembered.keep(consumed.clone(), false);
-        Ok(PendingConsumption { consumed, head, durable })
+            is_acknowledged && remembered.find(&maybe_signed).is_some_and(|kept| kept.durable);
+        remembered.keep(maybe_signed.clone(), false);
+        Ok(PendingSigning { maybe_signed, head, durable })
     }
 
-    /// Writes a consumption to the journal, with the head at which it was checked. After a crash
+    /// Writes an attempt to the journal, with the head at which it was checked. After a crash
     /// before this returns, nothing was signed, and the same order works again.
-    pub fn make_durable(&self, pending: PendingConsumption) -> Result<(), JournalError> {
-        let PendingConsumption { consumed, head, durable } = pending;
+    pub fn make_durable(&self, pending: PendingSigning) -> Result<(), JournalError> {
+        let PendingSigning { maybe_signed, head, durable } = pending;
         if durable {
             return Ok(());
         }
         let mut records = self.head_records(head, false);
-        records.push(JournalRecord::Consumed(consumed.clone()));
+        records.push(JournalRecord::MaybeSigned(maybe_signed.clone()));
         self.journal.append_durable(&records)?;
         let mut remembered = self.lock();
         remembered.acknowledge(head);
-        let transfer_consumptions = remembered.by_transfer.get_mut(&consumed.transfer);
+        let transfer_history = remembered.by_transfer.get_mut(&maybe_signed.transfer);
         // The entry is gone if the transfer has ended meanwhile.
         if let Some(kept) =
-            transfer_consumptions.into_iter().flatten().find(|kept| *kept.consumed == consumed)
+            transfer_history.into_iter().flatten().find(|kept| *kept.maybe_signed == maybe_signed)
         {
             kept.durable = true;
         }
@@ -471,14 +474,14 @@ impl Consumptions {
         Ok(())
     }
 
-    /// Promises on disk never to sign a payment of a transfer. Refuses if an attempt was consumed,
+    /// Promises on disk never to sign a payment of a transfer. Refuses if an attempt is in the signing history,
     /// because then a signature may exist.
     pub fn abstain(&self, transfer: TransferId) -> Result<(), AbstainError> {
         {
             let mut remembered = self.lock();
             if remembered.by_transfer.get(&transfer).is_some_and(|kept| !kept.is_empty()) {
-                let reason = "an attempt of the transfer was consumed, so a signature may exist";
-                return Err(Refusal::new(ErrorCode::SignerAttemptConsumed, reason).into());
+                let reason = "an attempt of the transfer is in the signing history, so a signature may exist";
+                return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason).into());
             }
             // Inserted before it is on disk, so that parallel orders see it.
             remembered.abstained.insert(transfer);
@@ -487,11 +490,13 @@ impl Consumptions {
         Ok(())
     }
 
-    /// Whether exactly these bytes were consumed for the transfer and may have been signed.
+    /// Whether exactly these bytes were recorded for the transfer and may have been signed.
     pub fn may_have_signed(&self, transfer: TransferId, unsigned: &Bytes) -> bool {
         let remembered = self.lock();
         let kept = remembered.by_transfer.get(&transfer);
-        kept.into_iter().flatten().any(|kept| kept.durable && kept.consumed.unsigned == *unsigned)
+        kept.into_iter()
+            .flatten()
+            .any(|kept| kept.durable && kept.maybe_signed.unsigned == *unsigned)
     }
 
     /// Forgets transfers that have ended.
@@ -527,7 +532,7 @@ const fn time_of(record: &JournalRecord) -> Timestamp {
         JournalRecord::Marked(mark) => mark.arrived_by,
         JournalRecord::Visited(visit) => visit.at,
         JournalRecord::Verified(_)
-        | JournalRecord::Consumed(_)
+        | JournalRecord::MaybeSigned(_)
         | JournalRecord::Abstained(_)
         | JournalRecord::Cosigned(_)
         | JournalRecord::RolledBack(_)

@@ -274,7 +274,7 @@ impl ApprovedWithdrawal {
             return starknet::tests::unsigned(&context, Some(intent), nonce);
         }
         let chain = ethereum::Chain::for_network(self.holding.network).unwrap();
-        let gas = Gas { limit: MIN_GAS, max_fee: 40, max_priority_fee: 2 };
+        let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 40, max_priority_fee: 2 };
         let own = key_address(&self.key, self.holding.network, AddressPath::OWN).unwrap();
         let unsigned = match self.tokens.get(intent.asset) {
             Some(token) => {
@@ -419,7 +419,7 @@ fn a_payment_may_use_as_much_gas_as_its_cap_covers() {
     let chain = ethereum::Chain::for_network(Network::ETHEREUM_DEV).unwrap();
     let uncapped = Intent { fee_cap: Amount::new(u128::MAX), ..withdrawal.intent.clone() };
     let pay = |limit| {
-        let gas = Gas { limit, max_fee: 40, max_priority_fee: 2 };
+        let gas = Gas { limit, max_fee_per_gas: 40, max_priority_fee: 2 };
         ethereum::build(chain, &uncapped, NONCE, gas).unwrap().to_bytes()
     };
     withdrawal.judge(pay(CAP / 40)).unwrap();
@@ -857,7 +857,7 @@ fn a_cancellation_must_return_everything() {
             starknet::tests::unsigned(&withdrawal.of(), None, NONCE)
         } else {
             let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
-            let gas = Gas { limit: MIN_GAS, max_fee: 45, max_priority_fee: 3 };
+            let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 45, max_priority_fee: 3 };
             let chain = ethereum::Chain::for_network(network).unwrap();
             ethereum::cancel(chain, own, NONCE, gas).unwrap().to_bytes()
         };
@@ -909,7 +909,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
     withdrawal.judge(payment).unwrap();
     let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
-    let gas = Gas { limit: MIN_GAS, max_fee: 200, max_priority_fee: 3 };
+    let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 200, max_priority_fee: 3 };
     let unsigned =
         ethereum::cancel(ethereum::Chain::for_network(network).unwrap(), own, NONCE, gas).unwrap();
     let attempt = withdrawal.attempt(unsigned.to_bytes());

@@ -71,7 +71,7 @@ impl Eip1559Fields {
         self.chain_id.encode(&mut items);
         self.nonce.encode(&mut items);
         self.gas.max_priority_fee.encode(&mut items);
-        self.gas.max_fee.encode(&mut items);
+        self.gas.max_fee_per_gas.encode(&mut items);
         self.gas.limit.encode(&mut items);
         self.to.encode(&mut items);
         self.value.encode(&mut items);
@@ -87,7 +87,7 @@ impl Eip1559Fields {
             nonce: u64::decode(items).map_err(malformed)?,
             gas: Gas {
                 max_priority_fee: take_wei(items)?,
-                max_fee: take_wei(items)?,
+                max_fee_per_gas: take_wei(items)?,
                 limit: u64::decode(items).map_err(malformed)?,
             },
             to: match take_string(items)? {

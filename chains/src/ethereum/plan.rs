@@ -37,7 +37,7 @@ pub struct EthereumTxParams {
 impl EthereumTxParams {
     /// A `max_fee_per_gas` that is enough for about five full blocks in a row: twice the base fee,
     /// plus the priority fee. The sender gets back what isn't needed. `None` on overflow.
-    pub fn max_fee(&self) -> Option<u128> {
+    pub fn max_fee_per_gas(&self) -> Option<u128> {
         self.next_base_fee.checked_mul(2)?.checked_add(self.priority_fee)
     }
 
@@ -64,14 +64,14 @@ impl Planner for Ethereum {
         payer.check_balances(request, false)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let limit = gas_limit(estimate.gas()?.max(quote.gas));
-        let max_fee = match payer.tier {
-            Tier::Hot | Tier::Warm => quote.max_fee(),
+        let max_fee_per_gas = match payer.tier {
+            Tier::Hot | Tier::Warm => quote.max_fee_per_gas(),
             // Weeks can pass until it is signed, so it offers all that the fee cap allows. The chain takes
             // only what a block costs then.
             Tier::Cold => None,
         };
-        let max_fee = max_fee.unwrap_or(u128::MAX);
-        let wanted = Gas { limit, max_fee, max_priority_fee: quote.priority_fee };
+        let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
+        let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: quote.priority_fee };
         let gas = gas_within_cap(cap_for_gas(request.intent.fee_cap, quote)?, quote, wanted)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
@@ -96,14 +96,14 @@ impl Planner for Ethereum {
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
-            highest.max_fee = highest.max_fee.max(earlier.gas().max_fee);
+            highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
         }
         let cap = cap_for_gas(stuck.cap, quote)?;
-        let max_fee = quote.max_fee().unwrap_or(u128::MAX);
+        let max_fee_per_gas = quote.max_fee_per_gas().unwrap_or(u128::MAX);
         let max_priority_fee = quote.priority_fee;
         let bid = |limit| {
-            let market = Gas { limit, max_fee, max_priority_fee };
+            let market = Gas { limit, max_fee_per_gas, max_priority_fee };
             Gas::bid(market, Some(highest), cap).map_err(|error| {
                 PlanError::above_fee_cap(format!("{error}: the fee cap must be raised"))
             })
@@ -152,7 +152,7 @@ impl Planner for Ethereum {
         let quote: EthereumTxParams = quote.read().ok()?;
         let offered =
             UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
-        Some(offered.max_fee < quote.next_base_fee.checked_add(quote.priority_fee)?)
+        Some(offered.max_fee_per_gas < quote.next_base_fee.checked_add(quote.priority_fee)?)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
@@ -168,7 +168,7 @@ impl Planner for Ethereum {
 /// Returns what is wanted, or what the fee cap allows if that pays the next block's base fee.
 fn gas_within_cap(cap: Amount, quote: EthereumTxParams, wanted: Gas) -> Result<Gas, PlanError> {
     let gas = Gas::bid(wanted, None, cap).map_err(PlanError::above_fee_cap)?;
-    if gas.max_fee < quote.next_base_fee {
+    if gas.max_fee_per_gas < quote.next_base_fee {
         let least = u128::from(gas.limit).saturating_mul(quote.next_base_fee);
         return Err(PlanError::AboveFeeCap(format!(
             "it costs at least {least} wei now, and {cap} are left of the fee cap"
@@ -240,7 +240,7 @@ fn parse(chain: Chain, attempt: &AttemptAuthorised) -> Result<UnsignedTx, PlanEr
 
 /// The fee of a payment to an account without code. `None` on overflow.
 fn payment_fee(quote: EthereumTxParams) -> Option<Amount> {
-    let gas = u128::from(gas_limit(quote.gas)).checked_mul(quote.max_fee()?)?;
+    let gas = u128::from(gas_limit(quote.gas)).checked_mul(quote.max_fee_per_gas()?)?;
     gas.checked_add(quote.other_costs_reserve()).map(Amount::new)
 }
 

@@ -42,8 +42,8 @@ fn payment(network: Network, amount: u128, cap: u128) -> Intent {
     intent(network, TO.parse().unwrap(), amount, cap)
 }
 
-const fn gas(max_fee: u128, max_priority_fee: u128) -> Gas {
-    Gas { limit: MIN_GAS, max_fee, max_priority_fee }
+const fn gas(max_fee_per_gas: u128, max_priority_fee: u128) -> Gas {
+    Gas { limit: MIN_GAS, max_fee_per_gas, max_priority_fee }
 }
 
 fn example() -> UnsignedTx {
@@ -312,18 +312,18 @@ proptest! {
         to in any::<[u8; 20]>(),
         amount in any::<u128>(),
         nonce in 0..u64::MAX,
-        max_fee in 0..u128::MAX / 21_000,
+        max_fee_per_gas in 0..u128::MAX / 21_000,
         priority in any::<Index>(),
     ) {
         let to = super::address::encode(to).unwrap();
         let wanted = intent(Network::ETHEREUM_DEV, to, amount, u128::MAX);
-        let capped = usize::try_from(max_fee).unwrap_or(usize::MAX - 1);
-        let gas = gas(max_fee, priority.index(capped + 1) as u128);
+        let capped = usize::try_from(max_fee_per_gas).unwrap_or(usize::MAX - 1);
+        let gas = gas(max_fee_per_gas, priority.index(capped + 1) as u128);
         let unsigned = build(dev(), &wanted, nonce, gas).unwrap();
         let bytes = unsigned.to_bytes();
         prop_assert_eq!(&UnsignedTx::parse(dev(), bytes.as_slice()).unwrap(), &unsigned);
         prop_assert_eq!(unsigned.pays(), Ok((wanted.destination, wanted.amount)));
-        prop_assert_eq!(unsigned.fee().unwrap().units(), max_fee * 21_000);
+        prop_assert_eq!(unsigned.fee().unwrap().units(), max_fee_per_gas * 21_000);
         let signature = sign(&unsigned.signing_hash());
         let signed = unsigned.assemble(&public_key(), &signature).unwrap();
         prop_assert_eq!(check_signed(&unsigned, &public_key(), &signed.raw), Some(signed));

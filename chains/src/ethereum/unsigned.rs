@@ -29,16 +29,16 @@ pub struct UnsignedTx {
 pub struct Gas {
     /// At least [`MIN_GAS`].
     pub limit: u64,
-    /// The maximum price per gas in wei: `max_fee_per_gas` of EIP-1559.
-    pub max_fee: u128,
-    /// The part of `max_fee` that the block's builder may get: `max_priority_fee_per_gas`.
+    /// The maximum price per gas in wei, as in EIP-1559.
+    pub max_fee_per_gas: u128,
+    /// The part of `max_fee_per_gas` that the block's builder may get: `max_priority_fee_per_gas`.
     pub max_priority_fee: u128,
 }
 
 impl Gas {
     /// The maximum fee in wei.
     pub fn fee(self) -> Result<Amount, DecodeError> {
-        let fee = u128::from(self.limit).checked_mul(self.max_fee);
+        let fee = u128::from(self.limit).checked_mul(self.max_fee_per_gas);
         fee.map(Amount::new).ok_or(DecodeError::Money)
     }
 }
@@ -82,7 +82,7 @@ pub enum DecodeError {
     #[error("the transaction has an access list: expected none")]
     AccessList,
     /// Forbidden by EIP-1559.
-    #[error("the priority fee {priority} is above the maximum fee {max}, which includes it")]
+    #[error("the priority fee {priority} is above the max fee per gas {max}, which includes it")]
     PriorityFee {
         /// Per gas, in wei.
         priority: u128,
@@ -143,7 +143,7 @@ impl UnsignedTx {
             return Err(DecodeError::GasLimit { actual: payment.gas.limit });
         }
         let priority = payment.gas.max_priority_fee;
-        let max = payment.gas.max_fee;
+        let max = payment.gas.max_fee_per_gas;
         if priority > max {
             return Err(DecodeError::PriorityFee { priority, max });
         }
@@ -220,28 +220,29 @@ impl Gas {
             // A replacement must offer more, also if the old price was 0.
             Some(scaled.max(price.checked_add(1)?))
         };
-        let max_fee = raise(self.max_fee)?;
+        let max_fee_per_gas = raise(self.max_fee_per_gas)?;
         let max_priority_fee = raise(self.max_priority_fee)?;
-        Some(Self { max_fee, max_priority_fee, ..self })
+        Some(Self { max_fee_per_gas, max_priority_fee, ..self })
     }
 
     /// The market's prices, raised to what a replacement needs, and limited to what the cap allows.
     pub fn bid(market: Self, replaced: Option<Self>, cap: Amount) -> Result<Self, BuildError> {
-        let above_cap = |max_fee: u128| BuildError::FeeOverCap {
-            fee: Amount::new(max_fee.saturating_mul(u128::from(market.limit))),
+        let above_cap = |max_fee_per_gas: u128| BuildError::FeeOverCap {
+            fee: Amount::new(max_fee_per_gas.saturating_mul(u128::from(market.limit))),
             cap,
         };
         let minimum = match replaced {
-            None => Self { max_fee: 0, max_priority_fee: 0, ..market },
+            None => Self { max_fee_per_gas: 0, max_priority_fee: 0, ..market },
             Some(replaced) => replaced.bumped().ok_or_else(|| above_cap(u128::MAX))?,
         };
         let price_limit = cap.units().checked_div(u128::from(market.limit)).unwrap_or(0);
-        if minimum.max_fee > price_limit {
-            return Err(above_cap(minimum.max_fee));
+        if minimum.max_fee_per_gas > price_limit {
+            return Err(above_cap(minimum.max_fee_per_gas));
         }
-        let max_fee = market.max_fee.clamp(minimum.max_fee, price_limit);
-        let max_priority_fee = market.max_priority_fee.max(minimum.max_priority_fee).min(max_fee);
-        Ok(Self { max_fee, max_priority_fee, ..market })
+        let max_fee_per_gas = market.max_fee_per_gas.clamp(minimum.max_fee_per_gas, price_limit);
+        let max_priority_fee =
+            market.max_priority_fee.max(minimum.max_priority_fee).min(max_fee_per_gas);
+        Ok(Self { max_fee_per_gas, max_priority_fee, ..market })
     }
 }
 

@@ -120,9 +120,9 @@ pub const HIGHEST_COST: u128 = 42_000_000_000_000;
 /// The Ethereum transaction for an intent.
 pub fn unsigned_tx(intent: &Intent, account_nonce: u64) -> UnsignedTx {
     let limit = MIN_GAS;
-    let max_fee = 2_000_000_000;
+    let max_fee_per_gas = 2_000_000_000;
     let max_priority_fee = 1_000_000_000;
-    let gas = Gas { limit, max_fee, max_priority_fee };
+    let gas = Gas { limit, max_fee_per_gas, max_priority_fee };
     let chain = Chain::for_network(Network::ETHEREUM_DEV).unwrap();
     ethereum::build(chain, intent, account_nonce, gas).unwrap()
 }

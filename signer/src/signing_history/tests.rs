@@ -20,9 +20,9 @@ fn head(position: u64) -> Head {
 }
 
 /// Attempt `attempt` of a transfer, with this account nonce and maximum fee per gas.
-fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee: u64) -> MaybeSigned {
+fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee_per_gas: u64) -> MaybeSigned {
     let transfer = TransferId(Uuid::from_u128(transfer));
-    let unsigned = Bytes([nonce.to_be_bytes(), max_fee.to_be_bytes()].concat());
+    let unsigned = Bytes([nonce.to_be_bytes(), max_fee_per_gas.to_be_bytes()].concat());
     let uses = [ConflictKey::Nonce(nonce)].into();
     MaybeSigned { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
 }

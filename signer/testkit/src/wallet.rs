@@ -312,7 +312,7 @@ impl TestWallet {
 
 /// For a payment to an account without code.
 pub const fn gas(price: u128) -> Gas {
-    Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price }
+    Gas { limit: MIN_GAS, max_fee_per_gas: price, max_priority_fee: price }
 }
 
 /// A random compressed secp256k1 point without a known private key.

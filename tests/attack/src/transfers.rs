@@ -274,7 +274,7 @@ impl Heist {
         let nonce =
             if self.cheats() { lowest + self.pick(0..2)? } else { reserved.unwrap_or(lowest) };
         let price = if self.cheats() { self.pick(1..8)? } else { attempts.map_or(1, |_| 2) };
-        let gas = Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price };
+        let gas = Gas { limit: MIN_GAS, max_fee_per_gas: price, max_priority_fee: price };
         let chain = ethereum::Chain::for_network(intent.network).ok()?;
         let unsigned = match returns {
             None if intent.call.is_some() || !intent.asset.is_native() => {

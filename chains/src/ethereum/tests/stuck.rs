@@ -16,8 +16,8 @@ fn a_replacement_offers_a_tenth_more_of_both_prices_rounded_up() {
         ((2_000_000_000, 0), (2_200_000_000, 1)),
         ((0, 0), (1, 1)),
     ] {
-        let [before, after] =
-            [before, after].map(|(max_fee, max_priority_fee)| gas(max_fee, max_priority_fee));
+        let [before, after] = [before, after]
+            .map(|(max_fee_per_gas, max_priority_fee)| gas(max_fee_per_gas, max_priority_fee));
         assert_eq!(before.bumped(), Some(after));
     }
     assert_eq!(gas(u128::MAX, 0).bumped(), None);

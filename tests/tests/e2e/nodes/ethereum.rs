@@ -182,7 +182,7 @@ async fn the_fee_suggestion_is_enough_for_the_next_block() {
     let base_fee = block["baseFeePerGas"].as_str().unwrap().trim_start_matches("0x");
     let base_fee = u128::from_str_radix(base_fee, 16).unwrap();
     assert_eq!(suggestion.next_base_fee, base_fee);
-    assert_eq!(suggestion.max_fee(), Some(2 * base_fee + suggestion.priority_fee));
+    assert_eq!(suggestion.max_fee_per_gas(), Some(2 * base_fee + suggestion.priority_fee));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,8 +3,8 @@
 //! apply the same rules.
 //!
 //! A transfer can have several attempts. So it isn't enough that each makes the approved payment: at
-//! most one of them may ever take effect, and what failed ones may have cost counts towards the fee
-//! cap. [`check_content`] verifies what the server reports in the log afterwards.
+//! most one of them may ever take effect, and what failed ones may have cost counts towards the max
+//! fee. [`check_content`] verifies what the server reports in the log afterwards.
 
 use crate::{
     ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,
@@ -15,8 +15,8 @@ use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    cancellation_cap,
     clearance::ClearanceEvent,
+    max_cancellation_fee,
     reserves::ReservesEvent,
     transfer::{
         AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
@@ -34,7 +34,7 @@ pub struct TransferContext<'a> {
     /// The wallet of ours that must receive the payment, if one must.
     pub receiver: Option<WalletContext<'a>>,
     /// The maximum fee of the current attempt if it is a cancellation.
-    pub cancellation_cap: Amount,
+    pub max_cancellation_fee: Amount,
 }
 
 /// The result of a successful [`check`].
@@ -61,7 +61,7 @@ impl<'a> TransferContext<'a> {
             receiver: receiver
                 .map(|wallet| WalletContext::from_state(state, wallet))
                 .transpose()?,
-            cancellation_cap: cancellation_cap(state, attempts),
+            max_cancellation_fee: max_cancellation_fee(state, attempts),
         })
     }
 
@@ -205,7 +205,7 @@ fn check_payouts(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Re
 }
 
 /// Refuses a batch's cancellation without change. Its members must spend that change next (decision 0008). Otherwise a
-/// hidden attempt could pay one of them, and the others' fee caps would cover the loss.
+/// hidden attempt could pay one of them, and the others' max fees would cover the loss.
 fn check_leaves_change(
     attempts: &Attempts,
     takes: &BTreeMap<ConflictKey, Amount>,
@@ -237,7 +237,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
             attempts,
             wallet: context((authorised.holding(), authorised.key())).paying(&attempts.request),
             receiver: authorised.receiver().map(context),
-            cancellation_cap: authorised.cancellation_cap(),
+            max_cancellation_fee: authorised.max_cancellation_fee(),
         }
     }
 }
@@ -274,9 +274,9 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
             return Err(mismatch("it pays somebody, but must return everything to the wallet"));
         }
     }
-    // Finds the maximum cost, its cap, and the funds that the transaction uses. A CPFP child counts
+    // Finds the maximum cost, its max fee, and the funds that the transaction uses. A CPFP child counts
     // with its parent, because it can't confirm alone.
-    let (cost, cap, takes) = match attempts.returns {
+    let (cost, max_fee, takes) = match attempts.returns {
         Some(ReturnPurpose::Child { parent }) => {
             let parent_attempt = context.parent(parent)?;
             let parent_payment = context.decode(parent_attempt)?;
@@ -287,19 +287,21 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
                 ));
             }
             let cost = attempt.fee.checked_add(parent_payment.cost);
-            (cost, intent.fee_cap, parent_payment.takes)
+            (cost, intent.max_fee, parent_payment.takes)
         }
         Some(ReturnPurpose::Cancellation) => {
-            (Some(attempt.fee), context.cancellation_cap, without_cost(decoded.takes))
+            (Some(attempt.fee), context.max_cancellation_fee, without_cost(decoded.takes))
         }
-        None => (Some(attempt.fee), intent.fee_cap, decoded.takes),
+        None => (Some(attempt.fee), intent.max_fee, decoded.takes),
     };
-    // The cap is for all attempts together, so it also covers what failed ones have cost.
+    // The max fee is for all attempts together, so it also covers what failed ones have cost.
     let lost = context.lost_before(attempt.attempt)?;
     let total_cost = cost.and_then(|cost| cost.checked_add(lost));
-    if total_cost.is_none_or(|cost| cost > cap) {
+    if total_cost.is_none_or(|cost| cost > max_fee) {
         let cost = total_cost.unwrap_or(attempt.fee);
-        return Err(mismatch(format!("the transfer can cost {cost}, above the cap of {cap}")));
+        return Err(mismatch(format!(
+            "the transfer can cost {cost}, above the max fee of {max_fee}"
+        )));
     }
     check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
     // Other funds may be reserved for other transfers.
@@ -462,9 +464,9 @@ fn check_attempt(
     // Puts this attempt in place of the current one, which `check` looks at.
     let mut attempts = context.attempts.clone();
     (attempts.current, attempts.returns) = (authorised.clone(), *returns);
-    // The policy may have lowered the cap after the attempt was authorised, so none applies here.
-    let cancellation_cap = Amount::new(u128::MAX);
-    check(&TransferContext { attempts: &attempts, cancellation_cap, ..*context }, time)?;
+    // The policy may have lowered the max fee after the attempt was authorised, so none applies here.
+    let max_cancellation_fee = Amount::new(u128::MAX);
+    check(&TransferContext { attempts: &attempts, max_cancellation_fee, ..*context }, time)?;
     let sender = context.wallet.sender();
     let verified = family(sender.network)
         .and_then(|family| family.check_signed(sender, &authorised.unsigned, &signed.raw))

@@ -236,8 +236,8 @@ pub struct StuckTransfer<'a> {
     pub attempts: &'a Attempts,
     /// `None` if the next attempt makes the same payment with a higher fee.
     pub returns: Option<ReturnPurpose>,
-    /// The maximum fee of the next attempt: the approved cap, less what earlier attempts may have cost.
-    pub cap: Amount,
+    /// The maximum fee of the next attempt: the approved max fee, less what earlier attempts may have cost.
+    pub max_fee: Amount,
 }
 
 impl<'a> StuckTransfer<'a> {
@@ -300,9 +300,9 @@ pub enum PlanError {
     /// The payment needs more UTXOs than one transaction can spend.
     #[error("{0}")]
     TooLarge(String),
-    /// The current fees are higher than the fee cap.
+    /// The current fees are higher than the max fee.
     #[error("{0}")]
-    AboveFeeCap(String),
+    AboveMaxFee(String),
     /// The node expects the payment to fail, for example because the destination rejects it.
     #[error("{0}")]
     WouldFail(String),
@@ -320,8 +320,8 @@ impl PlanError {
         Self::NotYet(reason.to_string())
     }
 
-    pub fn above_fee_cap(reason: impl ToString) -> Self {
-        Self::AboveFeeCap(reason.to_string())
+    pub fn above_max_fee(reason: impl ToString) -> Self {
+        Self::AboveMaxFee(reason.to_string())
     }
 
     pub fn impossible(reason: impl ToString) -> Self {

@@ -353,7 +353,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         includes_fee,
         destination,
         call,
-        fee_cap,
+        max_fee,
         fees_from,
         expires_in_s: _,
     } = order;
@@ -372,7 +372,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         call: proposed_call,
         to_contract: _,
         fees_from: proposed_fees_from,
-        fee_cap: proposed_fee_cap,
+        max_fee: proposed_max_fee,
     } = intent;
     // The log takes each id once, so the server can't have an order paid again under another day.
     let ordered_id = reference
@@ -394,7 +394,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         ("destination", is_payee),
         ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
         // If the order leaves these two to the server, the policy limits them.
-        ("fee_cap", fee_cap.is_none_or(|cap| cap == *proposed_fee_cap)),
+        ("max_fee", max_fee.is_none_or(|limit| limit == *proposed_max_fee)),
         ("fees_from", fees_from.is_none_or(|payer| payer == *proposed_fees_from)),
     ])
 }
@@ -462,7 +462,7 @@ mod tests {
             call: None,
             to_contract: false,
             fees_from: order.account,
-            fee_cap: Amount::new(100),
+            max_fee: Amount::new(100),
         }
     }
 
@@ -482,7 +482,7 @@ mod tests {
             ("includes_fee", json!(false), json!(true)),
             ("destination", json!(ADDRESS.to_lowercase()), json!(OTHER_ADDRESS)),
             ("destination", json!(ADDRESS), json!("not an address")),
-            ("fee_cap", json!("100"), json!("101")),
+            ("max_fee", json!("100"), json!("101")),
             ("fees_from", json!(ID), json!(OTHER_ID)),
         ] {
             assert_eq!(payout_difference(&intent, &order_with(field, same)), None, "{field}");

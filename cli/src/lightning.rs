@@ -25,7 +25,7 @@ pub enum LightningCommand {
         amount: Amount,
         /// The most that Bitcoin may take for the transaction.
         #[arg(long)]
-        fee_cap: Amount,
+        max_fee: Amount,
     },
     /// Close a channel together with its peer. Our part returns to the node's own funds.
     Close {
@@ -35,7 +35,7 @@ pub enum LightningCommand {
         channel: String,
         /// The most that Bitcoin may take for the transaction.
         #[arg(long)]
-        fee_cap: Amount,
+        max_fee: Amount,
     },
     /// Ask people to approve that funds of the node return to a Bitcoin wallet.
     Return {
@@ -49,31 +49,31 @@ pub enum LightningCommand {
         amount: Amount,
         /// The most that Bitcoin may take for the transaction.
         #[arg(long)]
-        fee_cap: Amount,
+        max_fee: Amount,
     },
 }
 
 impl LightningCommand {
     pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         // The server opens a channel if there is an amount, and closes one if there is none.
-        let change_channel = |wallet: &WalletId, with: &str, amount: Amount, fee_cap: &Amount| {
-            let request = json!({ "with": with, "amount": amount, "fee_cap": fee_cap });
+        let change_channel = |wallet: &WalletId, with: &str, amount: Amount, max_fee: &Amount| {
+            let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
             config.post(&format!("/wallets/{wallet}/channels"), &request)
         };
         let answer = match self {
             Self::Status { wallet } => config.get(&format!("/wallets/{wallet}/node"))?,
-            Self::Open { wallet, peer, amount, fee_cap } => {
-                change_channel(wallet, peer, *amount, fee_cap)?
+            Self::Open { wallet, peer, amount, max_fee } => {
+                change_channel(wallet, peer, *amount, max_fee)?
             }
-            Self::Close { wallet, channel, fee_cap } => {
-                change_channel(wallet, channel, Amount::ZERO, fee_cap)?
+            Self::Close { wallet, channel, max_fee } => {
+                change_channel(wallet, channel, Amount::ZERO, max_fee)?
             }
-            Self::Return { wallet, account, to, amount, fee_cap } => {
+            Self::Return { wallet, account, to, amount, max_fee } => {
                 let account_details = config.get(&format!("/accounts/{account}"))?;
                 let asset = account_details.pointer("/account/asset");
                 let request = json!({
                     "account": account, "wallet": wallet, "asset": asset,
-                    "amount": amount, "destination": to, "fee_cap": fee_cap,
+                    "amount": amount, "destination": to, "max_fee": max_fee,
                 });
                 config.post("/transactions", &request)?
             }

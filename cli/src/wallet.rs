@@ -45,7 +45,7 @@ pub struct WalletRotate {
     pub fees_from: AccountId,
     /// The highest fee for one transaction, in the asset's smallest unit.
     #[arg(long)]
-    pub fee_cap: Amount,
+    pub max_fee: Amount,
     /// The highest total of all fees. With 0, the server suggests one.
     #[arg(long, default_value = "0")]
     #[serde(default)]
@@ -57,7 +57,7 @@ pub struct RotateAll {
     /// The signer's id. The plan must contain every wallet whose key it holds.
     #[arg(long)]
     pub signer: SignerId,
-    /// File with a JSON list of `{"wallet", "successor", "fees_from", "fee_cap"}`, each with an optional
+    /// File with a JSON list of `{"wallet", "successor", "fees_from", "max_fee"}`, each with an optional
     /// `"fee_total"`.
     #[arg(long)]
     pub plan: PathBuf,

@@ -123,7 +123,7 @@ pub(crate) async fn request_move(
     Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alarm(Role::Initiator, action)))
 }
 
-/// Returns the next move, with a fee cap that the budget, the account and the wallet can all afford.
+/// Returns the next move, with a max fee that the budget, the account and the wallet can all afford.
 fn affordable_move(
     state: &State,
     call: TransferId,
@@ -139,20 +139,20 @@ fn affordable_move(
     let in_budget = limits.budget.left(limits.total);
     let in_wallet = holding(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);
-    // A grant takes only half, and none of the call's fee cap, so that the call and the revocation can follow.
+    // A grant takes only half, and none of the call's max fee, so that the call and the revocation can follow.
     if let Some(Transfer::Approved(request)) = state.transfers.get(&call) {
-        room = Amount::new(room.min(in_wallet.saturating_sub(request.intent.fee_cap)).units() / 2);
+        room = Amount::new(room.min(in_wallet.saturating_sub(request.intent.max_fee)).units() / 2);
     }
-    intent.fee_cap = limits.cap.min(room);
-    if intent.fee_cap >= fee {
+    intent.max_fee = limits.max_fee.min(room);
+    if intent.max_fee >= fee {
         return Ok(requested);
     }
     let coins = |amount| state.tokens().brief(amount, intent.asset);
     let reason = format!(
         "granting and revoking can cost {} each. Upkeep allows {} for each and {} in all, its account has {}, \
-         and the wallet has {}, also for the call's own fee cap",
+         and the wallet has {}, also for the call's own max fee",
         coins(fee),
-        coins(limits.cap),
+        coins(limits.max_fee),
         coins(in_budget),
         coins(in_account),
         coins(in_wallet),

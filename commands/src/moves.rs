@@ -209,8 +209,8 @@ fn may_move(state: &State, holding: &ActiveWallet) -> bool {
 }
 
 /// Suggests what all moves of a wallet to its successor may cost together: twice what today's funds need if each costs
-/// `fee_cap`, so that late deposits can follow.
-pub fn suggested_total(state: &State, wallet: WalletId, fee_cap: Amount) -> Amount {
+/// `max_fee`, so that late deposits can follow.
+pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amount {
     let moves = holding(state, wallet).and_then(|from| match &from.funds {
         Funds::Coins(coins) => {
             let coins_per_move = max_coins(from, key_of(state, from)?);
@@ -219,12 +219,12 @@ pub fn suggested_total(state: &State, wallet: WalletId, fee_cap: Amount) -> Amou
         Funds::Balance(balance) => Ok(balance.moves()),
     });
     let moves = u128::try_from(moves.unwrap_or(1).max(1)).unwrap_or(u128::MAX);
-    let cost = Amount::new(fee_cap.units().saturating_mul(moves).saturating_mul(2));
+    let cost = Amount::new(max_fee.units().saturating_mul(moves).saturating_mul(2));
     let earlier = state.budgets.get(&wallet).map_or(Amount::ZERO, FeeBudget::authorised);
     cost.checked_add(earlier).unwrap_or(cost)
 }
 
-/// Moves of one wallet that may run at the same time. Each reserves its fee cap in the day's budget until it is over.
+/// Moves of one wallet that may run at the same time. Each reserves its max fee in the day's budget until it is over.
 const MAX_PENDING: usize = 16;
 
 /// Decides a wallet's next step.
@@ -320,24 +320,24 @@ fn not_allowed(refusal: &Refusal) -> Step {
 /// Waits with an alarm, because a move costs more than is approved. Only a quorum, lower fees, or the next day can end
 /// this.
 fn too_expensive(limits: &MoveLimits) -> Step {
-    let MoveLimits { cap, total, budget, rotation, .. } = limits;
+    let MoveLimits { max_fee, total, budget, rotation, .. } = limits;
     let left = budget.left(*total);
-    let (reason, action) = match (rotation, left < *cap) {
+    let (reason, action) = match (rotation, left < *max_fee) {
         (Some(_), true) => (
             format!("of the {total} that all moves may cost together, {left} is left"),
             "propose the rotation again, with a higher fee_total",
         ),
         (Some(_), false) => (
-            format!("a move costs more than the approved {cap} now"),
-            "wait for lower fees, or propose the rotation again, with a higher fee_cap",
+            format!("a move costs more than the approved {max_fee} now"),
+            "wait for lower fees, or propose the rotation again, with a higher max_fee",
         ),
         (None, true) => (
             format!("of the {total} that a day's upkeep may cost, {left} is left"),
             "wait for the next day (UTC), or propose a policy with a higher per-day",
         ),
         (None, false) => (
-            format!("a move costs more than the {cap} that the policy allows"),
-            "wait for lower fees, or propose a policy with a higher cap for upkeep",
+            format!("a move costs more than the {max_fee} that the policy allows"),
+            "wait for lower fees, or propose a policy with a higher max fee for upkeep",
         ),
     };
     Step::Wait(Wait::new(reason).alarm(Role::Initiator, action))
@@ -476,7 +476,7 @@ fn derive_address(
 /// Asks for a move, once there is an address for it.
 fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Result<Step, Refusal> {
     let StepInput { state, wallet, holding: from, .. } = *input;
-    let Load { asset, coins, amount, fee_cap, gas_for, .. } = load;
+    let Load { asset, coins, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
             (TransferId::for_gas(deposit, state.time), wallet, address)
@@ -490,7 +490,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
     let intent = Intent {
         transfer,
         includes_fee,
-        fee_cap,
+        max_fee,
         ..own_intent(input, limits, asset, amount, destination)
     };
     let internal = InternalTransfer {
@@ -533,6 +533,6 @@ fn own_intent(
         to_contract: false,
         reference: None,
         fees_from: limits.account,
-        fee_cap: limits.cap,
+        max_fee: limits.max_fee,
     }
 }

@@ -46,7 +46,7 @@ struct FormValues {
     /// The whole text of one of the destination's functions.
     function: String,
     amount: String,
-    fee_cap: String,
+    max_fee: String,
     reference: String,
     /// The idempotency key. It is in the URL, so going back and sending again does nothing twice.
     key: String,
@@ -79,13 +79,13 @@ struct FormMistakes {
     client: String,
     address: String,
     amount: String,
-    fee_cap: String,
+    max_fee: String,
     request: String,
 }
 
 impl FormMistakes {
     fn first(&self) -> Option<&str> {
-        let mistakes = [&self.client, &self.address, &self.amount, &self.fee_cap, &self.request];
+        let mistakes = [&self.client, &self.address, &self.amount, &self.max_fee, &self.request];
         mistakes.into_iter().map(String::as_str).find(|mistake| !mistake.is_empty())
     }
 }
@@ -132,7 +132,7 @@ struct Preview {
     call: Option<Markup>,
     /// The estimate, if there is one.
     fee: Option<Markup>,
-    fee_cap: Markup,
+    max_fee: Markup,
     /// The request, in JSON.
     body: String,
 }
@@ -313,7 +313,7 @@ async fn check_form(
     let asset = payer.asset;
     let amount = read_amount(context, &form.amount, asset, &mut mistakes.amount);
     let fee_asset = asset.network().native_asset();
-    let fee_cap = read_amount(context, &form.fee_cap, fee_asset, &mut mistakes.fee_cap);
+    let max_fee = read_amount(context, &form.max_fee, fee_asset, &mut mistakes.max_fee);
     if amount.is_some_and(|amount| amount > payer.available) {
         "The account doesn’t have this much available.".clone_into(&mut mistakes.amount);
     }
@@ -332,7 +332,7 @@ async fn check_form(
     let reference = Some(form.reference.trim()).filter(|text| !text.is_empty());
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "fee_cap": fee_cap, "reference": reference, "call": call,
+        "destination": destination, "max_fee": max_fee, "reference": reference, "call": call,
         "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
     });
     // A refusal is an answer for the person, but damage must stop the page.
@@ -393,9 +393,9 @@ async fn preview_withdrawal(
     let request: RequestTransaction = serde_json::from_value(body.clone())
         .map_err(|error| Failure::Malformed(error.to_string()))?;
     let answer = context.application.preview_transfer(&context.caller, request.clone()).await?;
-    // The request names the cap that the person has read, even if fees change meanwhile.
-    if let Some(fee_cap) = body.get_mut("fee_cap") {
-        *fee_cap = json!(answer.fee_cap);
+    // The request names the max fee that the person has read, even if fees change meanwhile.
+    if let Some(max_fee) = body.get_mut("max_fee") {
+        *max_fee = json!(answer.max_fee);
     }
     let fee_asset = request.asset.network().native_asset();
     let decision = answer.decision.unwrap_or_default();
@@ -412,7 +412,7 @@ async fn preview_withdrawal(
         destination: address(&request.destination),
         call: call.map(|call| calls::facts(context, call, request.asset.network())),
         fee: answer.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
-        fee_cap: full_amount(&context.tokens, answer.fee_cap, fee_asset),
+        max_fee: full_amount(&context.tokens, answer.max_fee, fee_asset),
         body: body.to_string(),
     })
 }

@@ -154,7 +154,7 @@ mod tests {
     fn amounts_are_shortened_but_never_rounded() {
         for (fact, expected) in [
             ("at most 1000.00000000 LTC (100000000000 litoshi); only", "at most 1,000 LTC; only"),
-            ("0.000001 USDC (1 base units) (fee-cap)", "0.000001 USDC (fee-cap)"),
+            ("0.000001 USDC (1 base units) (max-fee)", "0.000001 USDC (max-fee)"),
             ("up to a value of 1000050 minor units, then", "up to 10,000.50 USD, then"),
             ("at most 20 transfers (velocity)", "at most 20 transfers (velocity)"),
         ] {

@@ -297,7 +297,7 @@ impl Timeline<'_> {
             "transfer.attempt-signed" => done("Signed"),
             "transfer.attempt-found" => done("Found on the blockchain"),
             "transfer.attempt-broadcast" => done("Sent"),
-            "transfer.fee-cap-raised" => done("Higher fee approved"),
+            "transfer.max-fee-raised" => done("Higher fee approved"),
             "transfer.abandonment-approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
@@ -347,7 +347,7 @@ impl Timeline<'_> {
             serde_json::from_value(attempt.get("effect").clone()).ok()?;
         let fee: Amount = attempt.text("fee").parse().ok()?;
         let asset: Asset = row.read("asset").ok()?;
-        let fee_cap: Amount = row.read("fee_cap").ok()?;
+        let max_fee: Amount = row.read("max_fee").ok()?;
         let requested: Amount = row.read("amount").ok()?;
         let expected_amount =
             if row.get("includes_fee") == true { requested.checked_sub(fee)? } else { requested };
@@ -371,9 +371,9 @@ impl Timeline<'_> {
         lines.push(ComparisonLine {
             what: "Highest fee",
             class: "",
-            approved: shown(fee_cap),
+            approved: shown(max_fee),
             actual: shown(cost),
-            differs: cost > fee_cap,
+            differs: cost > max_fee,
         });
         Some(markup(&RefusedTransaction { lines }))
     }
@@ -436,7 +436,7 @@ mod tests {
     #[test]
     fn what_signers_refused_is_shown_beside_what_was_approved() {
         let row = json!({
-            "maker": "maker-1", "asset": "litecoin/ltc", "amount": "85000000", "fee_cap": "5000",
+            "maker": "maker-1", "asset": "litecoin/ltc", "amount": "85000000", "max_fee": "5000",
             "destination": "ltc1qgood", "includes_fee": false,
         });
         let pays = |to: &str| json!({ "asset": "litecoin/ltc", "to": to, "amount": "85000000" });

@@ -18,7 +18,7 @@ use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, Tokens, TransferId,
     WalletId,
     policy::{
-        AllowlistDates, Approvals, Destination, FeeCap, Groups, Label, LimitPer, Policy,
+        AllowlistDates, Approvals, Destination, Groups, Label, LimitPer, MaxFee, Policy,
         PolicyContext, PolicyInput, PolicyRule, Requirement, RuleEffect, Scope, Velocity,
         VelocityLimit,
     },
@@ -49,7 +49,7 @@ fn policy(rules: usize) -> Policy {
     let demand = |n: usize| match n % 4 {
         0 => RuleEffect::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, max }),
         1 => RuleEffect::Permit,
-        2 => RuleEffect::FeeCap(FeeCap { asset: LTC, max: Amount::new(10) }),
+        2 => RuleEffect::MaxFee(MaxFee { asset: LTC, max: Amount::new(10) }),
         _ => RuleEffect::Approvals(Approvals {
             require: vec![Requirement { approvals: 2, group: label("desk") }],
         }),
@@ -107,7 +107,7 @@ impl TestTransfer {
             to_contract: false,
             reference: None,
             fees_from: AccountId(id(2)),
-            fee_cap: Amount::new(10),
+            max_fee: Amount::new(10),
         };
         let begin: Timestamp = "2026-11-22T00:00:00.000000Z".parse().unwrap();
         let after = |n: u64| Timestamp::from_micros(begin.micros() + n * STEP);

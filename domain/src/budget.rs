@@ -89,7 +89,7 @@ impl FeeBudget {
     }
 
     /// Checks the first cancellation of a reopened move like a new move. Otherwise a server could call many cheap moves
-    /// confirmed, call them reorganised, and cancel each at its cap once people have given it up.
+    /// confirmed, call them reorganised, and cancel each at its max fee once people have given it up.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
@@ -164,7 +164,7 @@ mod tests {
 
     /// After that, it counts at its highest fee.
     #[test]
-    fn a_move_counts_at_its_cap_until_it_is_over() {
+    fn a_move_counts_at_its_max_fee_until_it_is_over() {
         let mut budget = FeeBudget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));

@@ -48,7 +48,7 @@ struct FinalTransaction<'a> {
 /// What a final transaction did with the money of one account.
 #[derive(Clone, Copy, Default)]
 struct AccountOutcome {
-    fee_cap: Amount,
+    max_fee: Amount,
     paid: Amount,
     /// What had counted as paid before a reorganisation undid it.
     undone: Amount,
@@ -73,7 +73,7 @@ impl<'a> FinalTransaction<'a> {
         let is_cancelled = matches!(event, TransferEvent::Abandoned(_));
         let attempts = transfer.attempts()?;
         let request = &attempts.request;
-        let Intent { transfer: id, account, wallet, asset, amount, fee_cap, .. } = request.intent;
+        let Intent { transfer: id, account, wallet, asset, amount, max_fee, .. } = request.intent;
         let coins = wallets.get(&wallet)?.active().ok()?.funds.coins().ok()?.reserved.get(&id)?;
         let add = |sum: Amount, coin: &Utxo| sum.checked_add(coin.amount);
         let mut reserved = tokens_in(coins.values());
@@ -96,7 +96,7 @@ impl<'a> FinalTransaction<'a> {
         let spent = coins.keys().map(|outpoint| &outpoint.txid);
         let outcome = AccountOutcome {
             // A token's amounts can't be compared with fees.
-            fee_cap: if asset.is_native() { fee_cap } else { Amount::ZERO },
+            max_fee: if asset.is_native() { max_fee } else { Amount::ZERO },
             paid,
             undone: if was_paid { amount } else { Amount::ZERO },
             returned,
@@ -164,8 +164,8 @@ impl Cancellations {
             });
             if let Some(outcome) = new.accounts.get(account) {
                 let left = amount.saturating_add(outcome.undone).checked_sub(outcome.paid);
-                // An amount up to the fee cap isn't worth a payment of its own, so it needn't be paid again.
-                let left = left.filter(|left| *left > outcome.fee_cap);
+                // An amount up to the max fee isn't worth a payment of its own, so it needn't be paid again.
+                let left = left.filter(|left| *left > outcome.max_fee);
                 // If two payments were cancelled one after the other, at most one took effect. So the
                 // larger amount covers both.
                 amount = left.unwrap_or_default().max(outcome.returned);

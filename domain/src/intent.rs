@@ -41,7 +41,7 @@ pub struct Intent {
     /// paid.
     pub fees_from: AccountId,
     /// The highest fee that the network may take, in base units of the native asset.
-    pub fee_cap: Amount,
+    pub max_fee: Amount,
 }
 
 /// What a payee has signed: an invoice of Lightning (BOLT 11). It can be paid once. `chains` reads it.
@@ -112,19 +112,19 @@ impl Intent {
         let left = self.amount.checked_sub(fee).filter(|left| !left.is_zero());
         left.ok_or_else(|| {
             let reason = format!("a fee of {fee} would take the whole amount of {}", self.amount);
-            Refusal::new(ErrorCode::FeeCap, reason)
+            Refusal::new(ErrorCode::MaxFee, reason)
         })
     }
 
     /// The most that can leave the wallet, including the fee.
     pub fn set_aside(&self) -> Result<AssetAmounts, Refusal> {
-        let fee = if self.includes_fee { Amount::ZERO } else { self.fee_cap };
+        let fee = if self.includes_fee { Amount::ZERO } else { self.max_fee };
         self.leaves(self.amount, fee)
     }
 
     /// The highest fee, without the amount.
     pub fn fee_alone(&self) -> AssetAmounts {
-        [(self.network().native_asset(), self.fee_cap)].into()
+        [(self.network().native_asset(), self.max_fee)].into()
     }
 
     /// What leaves the wallet if `paid` reaches the destination and the network takes `fee`.

@@ -58,8 +58,8 @@ rules! {
     DestinationAllowlist = "destination-allowlist",
     /// The amount is above every tier of its asset.
     AmountTier = "amount-tier",
-    /// A fee is above its cap, or the cap is above the policy's.
-    FeeCap = "fee-cap",
+    /// A fee is above its max fee, or the max fee is above the policy's.
+    MaxFee = "max-fee",
     /// The amount is zero, too large, or not the approved one.
     AmountInvalid = "amount-invalid",
     /// One person can't have these roles together.

@@ -772,9 +772,9 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
     let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
     if let TransferEvent::MoveRequested(_) = event {
-        budget.begin(intent.transfer, with_gas(intent.fee_cap));
+        budget.begin(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::Reorganised(_) = event {
-        budget.reopen(intent.transfer, with_gas(intent.fee_cap));
+        budget.reopen(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::AttemptAuthorised(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);
     } else if let TransferEvent::ReturnAuthorised(returned) = event {

@@ -20,7 +20,7 @@ use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     key::{KeyScheme as Kept, Protocol},
     policy::{
-        Approvals, FeeCap, Label, OwnNode, Policy, PolicyRule, Requirement, RuleEffect, Scope,
+        Approvals, Label, MaxFee, OwnNode, Policy, PolicyRule, Requirement, RuleEffect, Scope,
         Upkeep, WalletCeiling,
     },
     wallet::Tier,
@@ -63,10 +63,10 @@ pub struct Payment {
     /// In base units.
     pub amount: u128,
     /// The highest fee, in base units.
-    pub fee_cap: u128,
+    pub max_fee: u128,
 }
 
-/// Returns a deposit, a withdrawal and a fee cap that suit the network.
+/// Returns a deposit, a withdrawal and a max fee that suit the network.
 pub fn amounts(network: Network) -> (u128, u128, u128) {
     match network.symbol() {
         "BTC" | "BCH" => (50_000_000, 20_000_000, 50_000),
@@ -302,7 +302,7 @@ impl Desk {
         add("asked", Approvals { require }.into());
         let (_, _, max) = amounts(token.network());
         let asset = token.network().native_asset();
-        add("fee", FeeCap { asset, max: Amount::new(max) }.into());
+        add("fee", MaxFee { asset, max: Amount::new(max) }.into());
         self.enact(json!(policy));
     }
 
@@ -319,10 +319,10 @@ impl Desk {
     /// Makes this account pay the fees of transfers within wallets on its network.
     pub fn keep_up(&self, payer: &Custody) {
         let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
-        let (_, _, cap) = amounts(payer.network);
-        let per_day = Amount::new(cap.checked_mul(100).expect("a sum"));
+        let (_, _, max_fee) = amounts(payer.network);
+        let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = payer.account.parse().expect("an id");
-        let upkeep = Upkeep { account, cap: Amount::new(cap), per_day, node: None };
+        let upkeep = Upkeep { account, max_fee: Amount::new(max_fee), per_day, node: None };
         policy.upkeep.insert(payer.network, upkeep);
         self.enact(json!(policy));
     }
@@ -333,12 +333,14 @@ impl Desk {
     fn keep_node(&self, cover: &Custody, funding: &str, peer: &str) {
         let network = LightningNetwork::NETWORK;
         let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
-        let (_, _, cap) = amounts(network);
-        let per_day = Amount::new(cap.checked_mul(100).expect("a sum"));
+        let (_, _, max_fee) = amounts(network);
+        let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = cover.account.parse().expect("an id");
         let peers = [peer.parse().expect("a node")].into();
         let node = Some(OwnNode { funding: funding.parse().expect("an address"), peers });
-        policy.upkeep.insert(network, Upkeep { account, cap: Amount::new(cap), per_day, node });
+        policy
+            .upkeep
+            .insert(network, Upkeep { account, max_fee: Amount::new(max_fee), per_day, node });
         let max = Amount::new(LightningNetwork::CAPACITY);
         let colder = cover.wallet.parse().expect("an id");
         let asset = network.native_asset();
@@ -387,7 +389,7 @@ impl Desk {
             "asset": payment.custody.network.native_asset().to_string(),
             "amount": payment.amount.to_string(),
             "destination": payment.destination,
-            "fee_cap": payment.fee_cap.to_string(),
+            "max_fee": payment.max_fee.to_string(),
         })
     }
 

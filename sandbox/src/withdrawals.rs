@@ -29,7 +29,7 @@ use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
 use crate::regtest::{COIN, Emulator, LightningNetwork};
 
-/// In satoshis: the amount and the fee cap of each Lightning payment. The channels have enough for 30,000.
+/// In satoshis: the amount and the max fee of each Lightning payment. The channels have enough for 30,000.
 const OVER_LIGHTNING: u128 = 1_000;
 
 /// The longest time for which a proposal waits for others, so that one signature covers them.
@@ -66,7 +66,7 @@ pub struct Withdrawals {
     /// On Lightning one for each withdrawal, instead of the destination.
     invoices: Mutex<Vec<String>>,
     amount: u128,
-    fee_cap: u128,
+    max_fee: u128,
 }
 
 impl Withdrawals {
@@ -75,16 +75,16 @@ impl Withdrawals {
     pub fn prepare(strongroom: &mut Deployment, network: Network, count: usize) -> Self {
         let destination = strongroom.outside_address(network);
         strongroom.desk.allow(&[(network, destination.clone())]);
-        let (custody, fee_cap, invoices) = if network == LightningNetwork::NETWORK {
+        let (custody, max_fee, invoices) = if network == LightningNetwork::NETWORK {
             let custody = strongroom.lightning_custody();
             let nodes = strongroom.networks.lightning();
             let invoices = (0..count).map(|_| nodes.invoice(OVER_LIGHTNING)).collect();
             (custody, OVER_LIGHTNING, invoices)
         } else {
-            let (_, _, fee_cap) = amounts(network);
-            (strongroom.desk.custody(network), fee_cap, Vec::new())
+            let (_, _, max_fee) = amounts(network);
+            (strongroom.desk.custody(network), max_fee, Vec::new())
         };
-        let each = 4 * fee_cap;
+        let each = 4 * max_fee;
         // The node can't send a part of what it has.
         let is_lightning = network == LightningNetwork::NETWORK;
         let stays = if is_lightning { LightningNetwork::STAYS } else { 0 };
@@ -122,8 +122,8 @@ impl Withdrawals {
             asset: network.native_asset(),
             destination,
             invoices: Mutex::new(invoices),
-            amount: fee_cap,
-            fee_cap,
+            amount: max_fee,
+            max_fee,
         }
     }
 
@@ -256,7 +256,7 @@ impl Withdrawals {
             "asset": self.asset.to_string(),
             "amount": self.amount.to_string(),
             "destination": invoice.as_ref().unwrap_or(&self.destination),
-            "fee_cap": self.fee_cap.to_string(),
+            "max_fee": self.max_fee.to_string(),
         })
     }
 

@@ -73,9 +73,9 @@ fn pay_a_newly_allowlisted_address(desk: &Desk) {
     };
     let destination = address_of_nobody(NETWORK);
     desk.allow(&[(NETWORK, destination.clone())]);
-    let (_, _, fee_cap) = amounts(NETWORK);
+    let (_, _, max_fee) = amounts(NETWORK);
     let (transfer, proposal) =
-        desk.ask(&Payment { custody, destination, amount: 10_000_000, fee_cap });
+        desk.ask(&Payment { custody, destination, amount: 10_000_000, max_fee });
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["confirmed"]);
 }

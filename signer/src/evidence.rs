@@ -89,7 +89,7 @@ impl RequiredPositions {
             | TransferEvent::Unbatched(_)
             | TransferEvent::Cleared(_)
             | TransferEvent::Approved(_)
-            | TransferEvent::FeeCapRaised(_)
+            | TransferEvent::MaxFeeRaised(_)
             | TransferEvent::AbandonmentApproved(_)
             | TransferEvent::ReturnAuthorised(_)
             | TransferEvent::AttemptAuthorised(_)

@@ -367,7 +367,7 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
         call: Some(call),
         to_contract: transfer.read("to_contract")?,
         fees_from: transfer.read("fees_from")?,
-        fee_cap: transfer.read("fee_cap")?,
+        max_fee: transfer.read("max_fee")?,
     }))
 }
 

@@ -46,7 +46,7 @@ pub(super) fn operations() -> Vec<Operation> {
 
 /// These kinds have routes of their own, because the server adds something to the request.
 const WITH_OWN_ROUTES: [&str; 5] =
-    ["transfer", "key-ceremony", "change-key", "raise-fee-cap", "abandon"];
+    ["transfer", "key-ceremony", "change-key", "raise-max-fee", "abandon"];
 
 /// The kinds that [`Application::open_proposal`] opens.
 pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
@@ -125,7 +125,7 @@ impl Application {
             && rotation.fee_total.is_zero()
         {
             rotation.fee_total =
-                self.bus().read(|state| suggested_total(state, rotation.wallet, rotation.fee_cap));
+                self.bus().read(|state| suggested_total(state, rotation.wallet, rotation.max_fee));
         }
         Ok(subject)
     }

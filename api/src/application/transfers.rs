@@ -6,13 +6,13 @@ use serde_json::json;
 use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
     Outcome, recorded,
-    transfer::{FeeEstimate, check_payment, default_fee_cap, pays_contract},
+    transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, PersonId, ProposalId,
     Refusal, State, Stream, TransferId, decide,
     governance::Role,
-    proposal::{Abandon, ForeignTransaction, RaiseFeeCap},
+    proposal::{Abandon, ForeignTransaction, RaiseMaxFee},
     transfer::TransferEvent,
     wallet::OutPoint,
 };
@@ -88,7 +88,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .says(
             "Withdraws a transfer that the caller requested.",
             "This is possible until signers are asked to sign it: also after the approval, while it \
-             waits for its time lock, for funds or for a higher fee cap.",
+             waits for its time lock, for funds or for a higher max fee.",
         )
         .roles(&[Role::Initiator])
         .for_one_client()
@@ -142,11 +142,11 @@ impl Application {
             to_contract: false,
             reference: request.reference.clone(),
             fees_from,
-            fee_cap: request.fee_cap.unwrap_or_default(),
+            max_fee: request.max_fee.unwrap_or_default(),
         })
     }
 
-    /// Looks up the function of a call, asks the node whether the destination is a contract, and chooses a fee cap if
+    /// Looks up the function of a call, asks the node whether the destination is a contract, and chooses a max fee if
     /// the caller names none.
     async fn complete_intent(
         &self,
@@ -159,8 +159,8 @@ impl Application {
         })?;
         intent.call = call.map(Box::new);
         let nodes = &self.0.parts.nodes;
-        if request.fee_cap.is_none() {
-            intent.fee_cap = default_fee_cap(self.bus(), nodes, &intent, caller.person).await;
+        if request.max_fee.is_none() {
+            intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.person).await;
         }
         check_relayed(&intent)?;
         intent.to_contract = pays_contract(nodes, &intent).await?;
@@ -184,7 +184,7 @@ impl Application {
         let draft = self.intent(caller, &request)?;
         let intent = self.complete_intent(caller, &request, draft).await?;
         let transfer = intent.transfer;
-        let fee_cap = intent.fee_cap;
+        let max_fee = intent.max_fee;
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
         let maker = caller.person;
@@ -203,7 +203,7 @@ impl Application {
             decision: None,
             fee,
             fee_unknown_reason,
-            fee_cap,
+            max_fee,
         };
         for (_, event) in events {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
@@ -361,7 +361,7 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
 fn check_relayed(intent: &Intent) -> Result<(), Failure> {
     let least = strongroom_chains::min_payment(intent.network, intent.asset, &intent.destination)
         .map_err(|error| Failure::Address(format!("destination: {error}")))?;
-    let arrives = intent.amount_after_fee(intent.fee_cap)?;
+    let arrives = intent.amount_after_fee(intent.max_fee)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < least && !arrives.is_zero() {
         let reason = format!("nodes don't relay a payment of {arrives}: send at least {least}");
@@ -375,10 +375,10 @@ fn check_relayed(intent: &Intent) -> Result<(), Failure> {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 enum Remedy {
     /// Let the network take more for the transfer.
-    RaiseFeeCap {
+    RaiseMaxFee {
         /// The most that the network may take for all attempts together.
         #[schema(value_type = String)]
-        fee_cap: Amount,
+        max_fee: Amount,
     },
     /// Cancel the transfer on the blockchain. This costs a network fee.
     Abandon {
@@ -414,7 +414,7 @@ impl From<ExcludedBy> for ForeignTransaction {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ProposeRemedy {
-    /// What to do: an object with `raise-fee-cap` or `abandon`.
+    /// What to do: an object with `raise-max-fee` or `abandon`.
     remedy: Remedy,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
@@ -430,7 +430,7 @@ impl Application {
         let Call { caller, request, once, .. } = call;
         self.transfer(&caller, transfer).await?;
         let subject = match request.remedy {
-            Remedy::RaiseFeeCap { fee_cap } => RaiseFeeCap { transfer, fee_cap }.into(),
+            Remedy::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
             Remedy::Abandon { excluded_by } => {
                 Abandon { transfer, excluded_by: excluded_by.map(Into::into) }.into()
             }

@@ -593,9 +593,9 @@ views! {
         /// The reason why `fee` is empty.
         #[schema(example = "the wallet's funds aren't free at the moment")]
         fee_unknown_reason: Option<String>,
-        /// The transfer's fee cap: that of the request, or the one that the server would choose now.
+        /// The transfer's max fee: that of the request, or the one that the server would choose now.
         #[schema(value_type = String, example = "4620")]
-        fee_cap: Amount,
+        max_fee: Amount,
     }
     /// The signatures that were recorded.
     PsbtImported {

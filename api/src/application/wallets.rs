@@ -346,7 +346,7 @@ struct MoveChannel {
     amount: Amount,
     /// The most that Bitcoin may take, in satoshis.
     #[schema(value_type = String)]
-    fee_cap: Amount,
+    max_fee: Amount,
 }
 
 impl Application {
@@ -379,7 +379,7 @@ impl Application {
             to_contract: false,
             reference: None,
             fees_from: account,
-            fee_cap: channel.fee_cap,
+            max_fee: channel.max_fee,
         };
         let internal = InternalTransfer {
             from: AddressPath::OWN,

@@ -146,7 +146,7 @@ mod tests {
         compare::<policy::VelocityLimit>("VelocityLimit");
         compare::<policy::Hours>("HoursRule");
         compare::<policy::Delay>("DelayRule");
-        compare::<policy::FeeCap>("FeeCapRule");
+        compare::<policy::MaxFee>("MaxFeeRule");
         compare::<policy::WalletCeiling>("WalletCeilingRule");
         compare::<policy::Cleared>("ClearedRule");
         compare::<policy::Compromise>("CompromiseRule");

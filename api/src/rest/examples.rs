@@ -40,7 +40,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("LimitUsed.per", "wallet"),
     ("LimitUsed.rule", "daily-limit"),
     ("Me.token", "0193a5b0-7d3e"),
-    ("MoveChannel.fee_cap", "10000"),
+    ("MoveChannel.max_fee", "10000"),
     ("MoveChannel.with", NODE),
     ("NewCosigner.key", COSIGNER),
     ("ProblemDocument.type", "/problems/refused/destination-allowlist"),

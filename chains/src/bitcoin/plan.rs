@@ -109,7 +109,7 @@ impl Planner for Bitcoin {
         let quote: BitcoinTxParams = quote.read()?;
         let chain = Chain::for_network(context.holding.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(quote.per_kvb.max(quote.floor_per_kvb));
-        let bid = FeeBump { rate, cap: stuck.cap, replaced: stuck.attempts.highest_fee() };
+        let bid = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.holding.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
@@ -159,7 +159,7 @@ pub(super) fn spends(selected: CoinSelection) -> Spends {
 const COLD_WALLET_FACTOR: u64 = 3;
 
 /// Selects the UTXOs to spend. `input_weight` is that of one input. If the current fee rate exceeds
-/// the fee cap, uses the highest rate within the cap that nodes still relay.
+/// the max fee, uses the highest rate within the max fee that nodes still relay.
 pub(super) fn select_utxos(
     payer: &Payer,
     request: &TransferRequest,
@@ -181,7 +181,7 @@ pub(super) fn select_utxos(
         destinations: destinations.clone(),
         amount: intent.amount,
         includes_fee: intent.includes_fee,
-        fee_cap: intent.fee_cap,
+        max_fee: intent.max_fee,
         rate,
         input: input_weight,
         max_inputs: max_inputs(&payer.key),
@@ -194,12 +194,12 @@ pub(super) fn select_utxos(
     };
     let rate = SatPerKvb(market_rate).max(min_rate);
     let selected = match select(&selection(rate)) {
-        Err(SelectionError::FeeOverCap { fee, cap }) => {
-            let scaled = u128::from(rate.0).checked_mul(cap.units());
+        Err(SelectionError::AboveMaxFee { fee, max_fee }) => {
+            let scaled = u128::from(rate.0).checked_mul(max_fee.units());
             let lower =
                 scaled.and_then(|scaled| u64::try_from(scaled.checked_div(fee.units())?).ok());
             let lower = lower.map(SatPerKvb).filter(|lower| *lower >= min_rate);
-            let over = SelectionError::FeeOverCap { fee, cap };
+            let over = SelectionError::AboveMaxFee { fee, max_fee };
             lower.map_or(Err(over), |lower| select(&selection(lower)))
         }
         selected => selected,
@@ -214,7 +214,7 @@ fn selection_error(error: &SelectionError, total: Amount) -> PlanError {
         SelectionError::Insufficient { needed, .. } if total < *needed => {
             PlanError::impossible(error)
         }
-        SelectionError::FeeOverCap { .. } => PlanError::above_fee_cap(error),
+        SelectionError::AboveMaxFee { .. } => PlanError::above_max_fee(error),
         SelectionError::TooLarge => PlanError::TooLarge(error.to_string()),
         SelectionError::Insufficient { .. } | SelectionError::RateTooLow { .. } => {
             PlanError::not_yet(error)
@@ -284,8 +284,8 @@ fn bump_multisig(
 
 impl From<FeeBumpError> for PlanError {
     fn from(error: FeeBumpError) -> Self {
-        if matches!(error, FeeBumpError::OverCap { .. }) {
-            return Self::above_fee_cap(format!("{error}: the fee cap must be raised"));
+        if matches!(error, FeeBumpError::AboveMaxFee { .. }) {
+            return Self::above_max_fee(format!("{error}: the max fee must be raised"));
         }
         Self::not_yet(error)
     }

@@ -23,18 +23,18 @@ pub struct FeeBump {
     /// The current market rate.
     pub rate: SatPerKvb,
     /// The maximum fee.
-    pub cap: Amount,
+    pub max_fee: Amount,
     /// The highest fee among the replaced transactions.
     pub replaced: Option<Amount>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FeeBumpError {
-    #[error("it must cost at least {least}, above the cap of {cap}")]
-    OverCap {
+    #[error("it must cost at least {least}, above the max fee of {max_fee}")]
+    AboveMaxFee {
         /// What nodes demand: BIP 125, rules 3 and 4.
         least: Amount,
-        cap: Amount,
+        max_fee: Amount,
     },
     #[error("the fee needs {needed}, but only {spare} is available for it")]
     NoChange { spare: Amount, needed: Amount },
@@ -53,7 +53,7 @@ pub enum FeeBumpError {
 impl FeeBump {
     /// The fee for a transaction of this weight at the market rate, but within these limits: at
     /// least what nodes demand of a replacement (BIP 125: the replaced fee, rule 3, plus the relay
-    /// rate for the new transaction, rule 4), and at most the cap.
+    /// rate for the new transaction, rule 4), and at most the max fee.
     pub(super) fn fee(&self, chain: &Chain, weight: WeightUnits) -> Result<u64, FeeBumpError> {
         if weight > MAX_STANDARD {
             return Err(FeeBumpError::OutOfRange);
@@ -62,12 +62,12 @@ impl FeeBump {
         let replaced = self.replaced.map_or(Ok(0), sats)?;
         let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
         let by_rate = fee(weight, self.rate).ok_or(FeeBumpError::OutOfRange)?;
-        // A cap above the total supply has no effect.
-        let cap = sats(self.cap).unwrap_or(chain.max_money);
-        if least > cap {
-            return Err(FeeBumpError::OverCap { least: amount(least), cap: self.cap });
+        // A max fee above the total supply has no effect.
+        let max_fee = sats(self.max_fee).unwrap_or(chain.max_money);
+        if least > max_fee {
+            return Err(FeeBumpError::AboveMaxFee { least: amount(least), max_fee: self.max_fee });
         }
-        Ok(by_rate.clamp(least, cap))
+        Ok(by_rate.clamp(least, max_fee))
     }
 }
 
@@ -101,7 +101,7 @@ impl UnsignedTx {
     }
 }
 
-/// Replaces one of our payments. Change that would be dust goes to the fee, if the cap allows it.
+/// Replaces one of our payments. Change that would be dust goes to the fee, if the max fee allows it.
 /// `includes_fee` is that of the [`Intent`](strongroom_domain::Intent).
 pub fn replace(
     earlier: &UnsignedTx,
@@ -173,8 +173,11 @@ impl Replaced {
             if spare < least {
                 return Err(no_change(value, least.saturating_sub(self.fee)));
             }
-            if amount(spare) > bid.cap {
-                return Err(FeeBumpError::OverCap { least: amount(spare), cap: bid.cap });
+            if amount(spare) > bid.max_fee {
+                return Err(FeeBumpError::AboveMaxFee {
+                    least: amount(spare),
+                    max_fee: bid.max_fee,
+                });
             }
         }
         build::sort_outputs(&mut outputs);
@@ -206,7 +209,7 @@ pub fn cancel<K: Into<SpendCondition>>(
 }
 
 /// Builds a child that spends the change of `parent`, so that both together have the bid's fee
-/// rate. The cap applies to their sum.
+/// rate. The max fee applies to their sum.
 pub fn child<K: Into<SpendCondition>>(
     parent: &UnsignedTx,
     owns: Ownership<'_>,
@@ -233,10 +236,13 @@ pub fn child<K: Into<SpendCondition>>(
     let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
     let fee_at_rate =
         fee(total_weight, bid.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
-    let most = sats(bid.cap).unwrap_or(chain.max_money).saturating_sub(parent_fee);
+    let most = sats(bid.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
     if least > most {
         let least = least.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
-        return Err(FeeBumpError::OverCap { least: Amount::new(least.into()), cap: bid.cap });
+        return Err(FeeBumpError::AboveMaxFee {
+            least: Amount::new(least.into()),
+            max_fee: bid.max_fee,
+        });
     }
     return_to_wallet(chain, &[coin], change, &key_of, fee_at_rate.clamp(least, most))
 }

@@ -20,7 +20,7 @@ pub struct SelectionRequest<'a> {
     pub amount: Amount,
     /// Whether the fee is taken out of `amount`. Otherwise it is added.
     pub includes_fee: bool,
-    pub fee_cap: Amount,
+    pub max_fee: Amount,
     /// The minimum fee rate.
     pub rate: SatPerKvb,
     /// The weight of one input: [`super::KEY_PATH_INPUT`], or that of the wallet's descriptor.
@@ -49,8 +49,8 @@ pub struct CoinSelection {
 pub enum SelectionError {
     #[error("the UTXOs that are worth spending have {available}; the payment needs {needed}")]
     Insufficient { available: Amount, needed: Amount },
-    #[error("the fee would be {fee}, above the cap of {cap}")]
-    FeeOverCap { fee: Amount, cap: Amount },
+    #[error("the fee would be {fee}, above the max fee of {max_fee}")]
+    AboveMaxFee { fee: Amount, max_fee: Amount },
     #[error("{amount} is dust for this destination: expected at least {least}")]
     Dust {
         amount: Amount,
@@ -67,7 +67,7 @@ pub enum SelectionError {
 }
 
 /// Adds UTXOs until they are enough, the largest first. Change below the dust limit goes to the fee. If that
-/// exceeds the cap, adds another UTXO, so that the change becomes large enough.
+/// exceeds the max fee, adds another UTXO, so that the change becomes large enough.
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = Goal::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
@@ -82,12 +82,12 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
         let needed = goal.needed(inputs.len(), sum)?;
         if sum >= needed && !inputs.is_empty() {
             let (change, fee) = goal.change_and_fee(inputs.len(), sum)?;
-            if amount(fee) <= request.fee_cap {
+            if amount(fee) <= request.max_fee {
                 goal.check_dust(fee)?;
                 let inputs = inputs.into_values().cloned().collect();
                 return Ok(CoinSelection { inputs, change: change.map(amount), fee: amount(fee) });
             }
-            let over = SelectionError::FeeOverCap { fee: amount(fee), cap: request.fee_cap };
+            let over = SelectionError::AboveMaxFee { fee: amount(fee), max_fee: request.max_fee };
             if change.is_some() {
                 return Err(refusal.unwrap_or(over));
             }

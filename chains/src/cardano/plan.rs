@@ -64,11 +64,11 @@ impl Planner for Cardano {
         let intent = &request.intent;
         let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
         let utxos = Utxos::for_request(payer, request)?;
-        let cap = lovelace(intent.fee_cap);
+        let max_fee = lovelace(intent.max_fee);
         if request.is_automatic() {
             // An internal move also moves the tokens of its UTXOs.
             let pays = builder.pays(request, &utxos.free)?;
-            return match builder.build(&utxos.free, Some(&pays), cap, cap) {
+            return match builder.build(&utxos.free, Some(&pays), max_fee, max_fee) {
                 // It can't choose other UTXOs, so waiting doesn't help.
                 Err(PlanError::NotYet(reason)) => Err(PlanError::Impossible(reason)),
                 built => built,
@@ -88,8 +88,8 @@ impl Planner for Cardano {
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
         loop {
             // While there are others, small change doesn't go to the fee, because another UTXO costs less.
-            let max_lost_change = if others.is_empty() { cap } else { 0 };
-            match builder.build(&chosen, Some(&pays), cap, max_lost_change) {
+            let max_lost_change = if others.is_empty() { max_fee } else { 0 };
+            match builder.build(&chosen, Some(&pays), max_fee, max_lost_change) {
                 Err(PlanError::NotYet(reason)) => match others.pop() {
                     Some(coin) if chosen.len() < MAX_INPUTS => chosen.push(coin.clone()),
                     Some(_) => return Err(too_large()),
@@ -111,14 +111,14 @@ impl Planner for Cardano {
     ) -> Result<PlannedTx, PlanError> {
         let quote: &CardanoTxParams = &quote.read()?;
         let request = &stuck.attempts.request;
-        let cap = lovelace(stuck.cap);
+        let max_fee = lovelace(stuck.max_fee);
         let intent = &request.intent;
         let tier = context.holding.tier;
         let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
         let coins = stuck.reserved(context)?;
         let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };
         let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_coins)?) };
-        Ok(builder.build(&coins, pays.as_ref(), cap, cap)?.0)
+        Ok(builder.build(&coins, pays.as_ref(), max_fee, max_fee)?.0)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
@@ -250,7 +250,7 @@ impl<'a> Builder<'a> {
         &self,
         coins: &[Utxo],
         pays: Option<&Pays>,
-        cap: u64,
+        max_fee: u64,
         max_lost_change: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
@@ -268,9 +268,9 @@ impl<'a> Builder<'a> {
             }
         };
         let cost = transaction.fee.checked_add(coins_with_token).ok_or_else(too_much)?;
-        if cost > cap {
-            let reason = format!("it costs {cost} lovelace, above the cap of {cap}");
-            return Err(PlanError::AboveFeeCap(reason));
+        if cost > max_fee {
+            let reason = format!("it costs {cost} lovelace, above the max fee of {max_fee}");
+            return Err(PlanError::AboveMaxFee(reason));
         }
         let unsigned = transaction.unsigned()?.into();
         let fee = Amount::new(cost.into());

@@ -224,7 +224,7 @@ fn with_tokens() -> (ApprovedWithdrawal, Vec<Utxo>, [Asset; 2]) {
     });
     let tokens = AssetAmounts::from([(usdx, Amount::new(1_000)), (other, Amount::new(5))]);
     let coins = vec![Utxo { tokens, ..coin(1, 4_000_000) }, coin(2, 6_000_000)];
-    withdrawal.intent.fee_cap = Amount::new(2_000_000);
+    withdrawal.intent.max_fee = Amount::new(2_000_000);
     (withdrawal, coins, [usdx, other])
 }
 
@@ -251,7 +251,7 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
             outputs[0].tokens.insert(other.clone(), amount);
         }),
         changed(&|outputs| _ = outputs[1].tokens.remove(&other)),
-        // More coins than the cap allows.
+        // More coins than the max fee allows.
         changed(&|outputs| {
             (outputs[0].coins, outputs[1].coins) =
                 (ALONG + 1_000_000, outputs[1].coins - 1_000_000);

@@ -42,7 +42,7 @@ use strongroom_domain::{
 
 /// The generator of secp256k1: SEC 2, 2.4.1.
 const KEY: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-const CAP: u64 = 3_000_000;
+const MAX_FEE: u64 = 3_000_000;
 const PAID: u64 = 60_000;
 
 /// The account nonce that the log has reserved for the payment. On networks without nonces it stands for this
@@ -156,7 +156,7 @@ impl ApprovedWithdrawal {
             funds,
             rotation: None,
         };
-        let intent = intent(network, stranger(network), PAID.into(), CAP.into());
+        let intent = intent(network, stranger(network), PAID.into(), MAX_FEE.into());
         let transfer = Transfer::default();
         let mut withdrawal = Self { holding, key, transfer, intent, tokens: Tokens::default() };
         withdrawal.reserve(&coins(), NONCE);
@@ -207,7 +207,7 @@ impl ApprovedWithdrawal {
                 coin_funds.reserved.insert(id, reserved.collect());
             }
             Funds::Balance(balance) => {
-                let sums = native(self.holding.network, PAID + CAP);
+                let sums = native(self.holding.network, PAID + MAX_FEE);
                 let from = AddressPath::OWN;
                 let has_nonces = self.holding.network.funds() == FundsModel::AccountWithNonce;
                 let account_nonce = has_nonces.then_some(account_nonce);
@@ -338,7 +338,12 @@ impl ApprovedWithdrawal {
     /// The transfer as [`check`] gets it.
     fn case(&self) -> TransferContext<'_> {
         let attempts = self.transfer.attempts().unwrap();
-        TransferContext { attempts, wallet: self.of(), receiver: None, cancellation_cap: sats(CAP) }
+        TransferContext {
+            attempts,
+            wallet: self.of(),
+            receiver: None,
+            max_cancellation_fee: sats(MAX_FEE),
+        }
     }
 
     /// Checks these bytes as the first attempt.
@@ -404,7 +409,7 @@ fn an_approved_payment_is_permitted() {
 fn a_payment_that_includes_the_fee_delivers_the_rest() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        (withdrawal.intent.amount, withdrawal.intent.includes_fee) = (sats(PAID + CAP), true);
+        (withdrawal.intent.amount, withdrawal.intent.includes_fee) = (sats(PAID + MAX_FEE), true);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
         withdrawal.intent.includes_fee = false;
@@ -414,16 +419,16 @@ fn a_payment_that_includes_the_fee_delivers_the_rest() {
 
 /// A payment to a contract may need more gas than one to an account.
 #[test]
-fn a_payment_may_use_as_much_gas_as_its_cap_covers() {
+fn a_payment_may_use_as_much_gas_as_its_max_fee_covers() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let chain = ethereum::Chain::for_network(Network::ETHEREUM_DEV).unwrap();
-    let uncapped = Intent { fee_cap: Amount::new(u128::MAX), ..withdrawal.intent.clone() };
+    let uncapped = Intent { max_fee: Amount::new(u128::MAX), ..withdrawal.intent.clone() };
     let pay = |limit| {
         let gas = Gas { limit, max_fee_per_gas: 40, max_priority_fee: 2 };
         ethereum::build(chain, &uncapped, NONCE, gas).unwrap().to_bytes()
     };
-    withdrawal.judge(pay(CAP / 40)).unwrap();
-    refused(withdrawal.judge(pay(CAP / 40 + 1)), ErrorCode::SignerIntentMismatch);
+    withdrawal.judge(pay(MAX_FEE / 40)).unwrap();
+    refused(withdrawal.judge(pay(MAX_FEE / 40 + 1)), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -554,9 +559,9 @@ fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
         holding.addresses.insert(to, DerivedAddress { path, account: None });
         let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
         let attempts = withdrawal.transfer.attempts().unwrap();
-        let cancellation_cap = Amount::ZERO;
+        let max_cancellation_fee = Amount::ZERO;
         let case =
-            TransferContext { attempts, wallet: withdrawal.of(), receiver, cancellation_cap };
+            TransferContext { attempts, wallet: withdrawal.of(), receiver, max_cancellation_fee };
         refused(check(&case, NOW), ErrorCode::SignerAddress);
     }
 }
@@ -615,8 +620,8 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
         if network.caps_costs() {
             refused(withdrawal.judge_for(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
         }
-        // The fee is above the approved cap.
-        withdrawal.intent.fee_cap = Amount::new(1);
+        // The fee is above the approved max fee.
+        withdrawal.intent.max_fee = Amount::new(1);
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
     }
 }
@@ -629,7 +634,7 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let cost = withdrawal.attempt(payment.clone()).fee.units();
-        let room = i128::from(CAP) - i128::try_from(cost).unwrap();
+        let room = i128::from(MAX_FEE) - i128::try_from(cost).unwrap();
         assert_eq!(withdrawal.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
         refused(withdrawal.judge_for(payment, room + 1), ErrorCode::SignerIntentMismatch);
     }
@@ -801,7 +806,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
 /// A transaction that fails there costs its fee, and the next one can still pay. So a server could have one after
 /// the other fail.
 #[test]
-fn attempts_that_can_each_cost_their_fee_share_the_cap() {
+fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
     let later = NOW.plus_seconds(7_200);
     for network in [Network::SOLANA, Network::TRON] {
         let mut withdrawal = ApprovedWithdrawal::on(network);
@@ -822,10 +827,10 @@ fn attempts_that_can_each_cost_their_fee_share_the_cap() {
         let decoded = family(network).unwrap().decode(&withdrawal.of(), &first).unwrap();
         assert!(!decoded.lost_if_failed.is_zero(), "{network}");
         let total_cost = decoded.cost.checked_add(decoded.lost_if_failed).unwrap();
-        for (fee_cap, is_allowed) in
+        for (max_fee, is_allowed) in
             [(total_cost, true), (Amount::new(total_cost.units() - 1), false)]
         {
-            withdrawal.intent.fee_cap = fee_cap;
+            withdrawal.intent.max_fee = max_fee;
             withdrawal.judge(first.clone()).unwrap();
             withdrawal.sign();
             let attempt = withdrawal.attempt(second.clone());
@@ -846,7 +851,7 @@ fn a_cancellation_must_return_everything() {
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         withdrawal.judge(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::for_network(network) {
-            let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
+            let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
             let key = |path| withdrawal.key_at(path);
             cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Utxo {
@@ -890,7 +895,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
         let attempts = withdrawal.transfer.attempts().unwrap();
         planner.replace(
             &withdrawal.of(),
-            &StuckTransfer { attempts, returns, cap: sats(CAP) },
+            &StuckTransfer { attempts, returns, max_fee: sats(MAX_FEE) },
             &quote,
         )
     };
@@ -916,17 +921,17 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
     refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     let attempts = withdrawal.transfer.attempts().unwrap();
-    let cancellation_cap = sats(3 * CAP);
+    let max_cancellation_fee = sats(3 * MAX_FEE);
     let case =
-        TransferContext { attempts, wallet: withdrawal.of(), receiver: None, cancellation_cap };
+        TransferContext { attempts, wallet: withdrawal.of(), receiver: None, max_cancellation_fee };
     let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
-    // A policy with a lower cap doesn't affect what is already signed.
+    // A policy with a lower max fee doesn't affect what is already signed.
     let signed = case.assemble(&[sign(hash)]).unwrap();
     withdrawal.record(AttemptSigned { attempt: 2, raw: signed.raw, transaction: signed.id });
     check_attempt(&withdrawal.case(), 2, NOW).unwrap();
 }
 
-/// Both share the fee cap.
+/// Both share the max fee.
 #[test]
 fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
@@ -935,7 +940,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let first = withdrawal.spend(chain, &withdrawal.intent, &coins());
     withdrawal.judge(first.to_bytes()).unwrap();
     withdrawal.sign();
-    let bid = FeeBump { rate: SatPerKvb(9_000), cap: sats(CAP), replaced: None };
+    let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
     let child_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bid| {
         child(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bid)
             .unwrap()
@@ -974,7 +979,8 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bid };
     let second_child = child_of(&withdrawal, &first, higher);
     assert!(judge_child(&mut withdrawal, 1, &second_child).0.is_ok());
-    let dearer = FeeBump { rate: SatPerKvb(20_000), cap: sats(CAP), replaced: first.fee().ok() };
+    let dearer =
+        FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
     let second = replace(&first, &|a| withdrawal.of().path_of(a), false, dearer).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
@@ -984,9 +990,9 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let of_second = child_of(&withdrawal, &second, higher);
     assert!(judge_child(&mut withdrawal, number, &of_second).0.is_ok());
     refused(judge_child(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
-    // The fees of child and parent together exceed the cap.
+    // The fees of child and parent together exceed the max fee.
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
-    attempts.request.intent.fee_cap = second.fee().unwrap();
+    attempts.request.intent.max_fee = second.fee().unwrap();
     refused(judge_child(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
 }
 

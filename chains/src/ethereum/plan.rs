@@ -41,7 +41,7 @@ impl EthereumTxParams {
         self.next_base_fee.checked_mul(2)?.checked_add(self.priority_fee)
     }
 
-    /// The part of a fee cap that is reserved for `other_costs`: twice as much, because they can
+    /// The part of a max fee that is reserved for `other_costs`: twice as much, because they can
     /// rise before the transaction is in a block.
     pub(super) const fn other_costs_reserve(&self) -> u128 {
         self.other_costs.saturating_mul(2)
@@ -66,13 +66,14 @@ impl Planner for Ethereum {
         let limit = gas_limit(estimate.gas()?.max(quote.gas));
         let max_fee_per_gas = match payer.tier {
             Tier::Hot | Tier::Warm => quote.max_fee_per_gas(),
-            // Weeks can pass until it is signed, so it offers all that the fee cap allows. The chain takes
+            // Weeks can pass until it is signed, so it offers all that the max fee allows. The chain takes
             // only what a block costs then.
             Tier::Cold => None,
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: quote.priority_fee };
-        let gas = gas_within_cap(cap_for_gas(request.intent.fee_cap, quote)?, quote, wanted)?;
+        let gas =
+            gas_within_max_fee(max_fee_for_gas(request.intent.max_fee, quote)?, quote, wanted)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -99,13 +100,13 @@ impl Planner for Ethereum {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
         }
-        let cap = cap_for_gas(stuck.cap, quote)?;
+        let max_fee = max_fee_for_gas(stuck.max_fee, quote)?;
         let max_fee_per_gas = quote.max_fee_per_gas().unwrap_or(u128::MAX);
         let max_priority_fee = quote.priority_fee;
         let bid = |limit| {
             let market = Gas { limit, max_fee_per_gas, max_priority_fee };
-            Gas::bid(market, Some(highest), cap).map_err(|error| {
-                PlanError::above_fee_cap(format!("{error}: the fee cap must be raised"))
+            Gas::bid(market, Some(highest), max_fee).map_err(|error| {
+                PlanError::above_max_fee(format!("{error}: the max fee must be raised"))
             })
         };
         let plain_gas_limit = gas_limit(quote.gas);
@@ -165,13 +166,17 @@ impl Planner for Ethereum {
     }
 }
 
-/// Returns what is wanted, or what the fee cap allows if that pays the next block's base fee.
-fn gas_within_cap(cap: Amount, quote: EthereumTxParams, wanted: Gas) -> Result<Gas, PlanError> {
-    let gas = Gas::bid(wanted, None, cap).map_err(PlanError::above_fee_cap)?;
+/// Returns what is wanted, or what the max fee allows if that pays the next block's base fee.
+fn gas_within_max_fee(
+    max_fee: Amount,
+    quote: EthereumTxParams,
+    wanted: Gas,
+) -> Result<Gas, PlanError> {
+    let gas = Gas::bid(wanted, None, max_fee).map_err(PlanError::above_max_fee)?;
     if gas.max_fee_per_gas < quote.next_base_fee {
         let least = u128::from(gas.limit).saturating_mul(quote.next_base_fee);
-        return Err(PlanError::AboveFeeCap(format!(
-            "it costs at least {least} wei now, and {cap} are left of the fee cap"
+        return Err(PlanError::AboveMaxFee(format!(
+            "it costs at least {least} wei now, and {max_fee} are left of the max fee"
         )));
     }
     Ok(gas)
@@ -183,12 +188,12 @@ fn gas_limit(used: u64) -> u64 {
     if used <= MIN_GAS { MIN_GAS } else { used.saturating_add(used.div_ceil(4)) }
 }
 
-/// Returns what is left of a fee cap for gas.
-fn cap_for_gas(cap: Amount, quote: EthereumTxParams) -> Result<Amount, PlanError> {
+/// Returns what is left of a max fee for gas.
+fn max_fee_for_gas(max_fee: Amount, quote: EthereumTxParams) -> Result<Amount, PlanError> {
     let reserve = Amount::new(quote.other_costs_reserve());
-    cap.checked_sub(reserve).ok_or_else(|| {
-        PlanError::AboveFeeCap(format!(
-            "{reserve} is kept for what the network charges besides gas, above the cap of {cap}"
+    max_fee.checked_sub(reserve).ok_or_else(|| {
+        PlanError::AboveMaxFee(format!(
+            "{reserve} is kept for what the network charges besides gas, above the max fee of {max_fee}"
         ))
     })
 }

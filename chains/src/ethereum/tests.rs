@@ -38,8 +38,8 @@ fn dev() -> Chain {
     Chain::for_network(Network::ETHEREUM_DEV).unwrap()
 }
 
-fn payment(network: Network, amount: u128, cap: u128) -> Intent {
-    intent(network, TO.parse().unwrap(), amount, cap)
+fn payment(network: Network, amount: u128, max_fee: u128) -> Intent {
+    intent(network, TO.parse().unwrap(), amount, max_fee)
 }
 
 const fn gas(max_fee_per_gas: u128, max_priority_fee: u128) -> Gas {
@@ -238,24 +238,24 @@ fn a_signed_transaction_has_one_encoding() {
 }
 
 #[test]
-fn a_fee_above_the_cap_is_not_built() {
+fn a_fee_above_the_max_fee_is_not_built() {
     let gas = gas(100, 1);
-    let make = |cap| build(dev(), &payment(Network::ETHEREUM_DEV, 1, cap), 0, gas);
+    let make = |max_fee| build(dev(), &payment(Network::ETHEREUM_DEV, 1, max_fee), 0, gas);
     assert!(make(2_100_000).is_ok());
     let fee = Amount::new(2_100_000);
-    let cap = Amount::new(2_099_999);
-    assert_eq!(make(2_099_999), Err(BuildError::FeeOverCap { fee, cap }));
+    let max_fee = Amount::new(2_099_999);
+    assert_eq!(make(2_099_999), Err(BuildError::AboveMaxFee { fee, max_fee }));
     let elsewhere = payment(Network::ETHEREUM, 1, u128::MAX);
     assert!(matches!(build(dev(), &elsewhere, 0, gas), Err(BuildError::Network { .. })));
 }
 
 #[test]
-fn a_contract_gets_more_gas_and_the_cap_counts_all_of_it() {
+fn a_contract_gets_more_gas_and_the_max_fee_counts_all_of_it() {
     let gas = Gas { limit: 40_000, ..gas(100, 1) };
-    let make = |cap| build(dev(), &payment(Network::ETHEREUM_DEV, 1, cap), 0, gas);
+    let make = |max_fee| build(dev(), &payment(Network::ETHEREUM_DEV, 1, max_fee), 0, gas);
     let built = make(4_000_000).unwrap();
     assert_eq!((built.gas(), built.fee()), (gas, Ok(Amount::new(4_000_000))));
-    assert!(matches!(make(3_999_999), Err(BuildError::FeeOverCap { .. })));
+    assert!(matches!(make(3_999_999), Err(BuildError::AboveMaxFee { .. })));
 }
 
 #[test]

@@ -49,11 +49,11 @@ pub enum BuildError {
     Network { actual: Network, expected: Network },
     #[error("the destination: {0}")]
     Destination(#[from] AddressError),
-    #[error("the fee could be {fee}, above the cap of {cap}")]
-    FeeOverCap {
+    #[error("the fee could be {fee}, above the max fee of {max_fee}")]
+    AboveMaxFee {
         /// Gas limit times price per gas.
         fee: Amount,
-        cap: Amount,
+        max_fee: Amount,
     },
     /// The amount includes the fee, and nothing would be left.
     #[error(transparent)]
@@ -111,15 +111,15 @@ pub fn build(
     )?)
 }
 
-/// Returns the maximum fee for this gas, if it is within the intent's fee cap.
+/// Returns the maximum fee for this gas, if it is within the intent's max fee.
 pub(super) fn check_fee(chain: Chain, intent: &Intent, gas: Gas) -> Result<Amount, BuildError> {
     if intent.network() != chain.network {
         let expected = chain.network;
         return Err(BuildError::Network { actual: intent.network(), expected });
     }
     let fee = gas.fee()?;
-    if fee > intent.fee_cap {
-        return Err(BuildError::FeeOverCap { fee, cap: intent.fee_cap });
+    if fee > intent.max_fee {
+        return Err(BuildError::AboveMaxFee { fee, max_fee: intent.max_fee });
     }
     Ok(fee)
 }
@@ -225,19 +225,19 @@ impl Gas {
         Some(Self { max_fee_per_gas, max_priority_fee, ..self })
     }
 
-    /// The market's prices, raised to what a replacement needs, and limited to what the cap allows.
-    pub fn bid(market: Self, replaced: Option<Self>, cap: Amount) -> Result<Self, BuildError> {
-        let above_cap = |max_fee_per_gas: u128| BuildError::FeeOverCap {
+    /// The market's prices, raised to what a replacement needs, and limited to what the max fee allows.
+    pub fn bid(market: Self, replaced: Option<Self>, max_fee: Amount) -> Result<Self, BuildError> {
+        let above_max_fee = |max_fee_per_gas: u128| BuildError::AboveMaxFee {
             fee: Amount::new(max_fee_per_gas.saturating_mul(u128::from(market.limit))),
-            cap,
+            max_fee,
         };
         let minimum = match replaced {
             None => Self { max_fee_per_gas: 0, max_priority_fee: 0, ..market },
-            Some(replaced) => replaced.bumped().ok_or_else(|| above_cap(u128::MAX))?,
+            Some(replaced) => replaced.bumped().ok_or_else(|| above_max_fee(u128::MAX))?,
         };
-        let price_limit = cap.units().checked_div(u128::from(market.limit)).unwrap_or(0);
+        let price_limit = max_fee.units().checked_div(u128::from(market.limit)).unwrap_or(0);
         if minimum.max_fee_per_gas > price_limit {
-            return Err(above_cap(minimum.max_fee_per_gas));
+            return Err(above_max_fee(minimum.max_fee_per_gas));
         }
         let max_fee_per_gas = market.max_fee_per_gas.clamp(minimum.max_fee_per_gas, price_limit);
         let max_priority_fee =

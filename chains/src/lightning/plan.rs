@@ -36,7 +36,7 @@ impl Planner for Lightning {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let quote: &LightningTxParams = &quote.read()?;
         payer.check_balances(request, false)?;
-        let planned = order(&request.intent, request.intent.fee_cap, quote)?;
+        let planned = order(&request.intent, request.intent.max_fee, quote)?;
         Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
 
@@ -53,7 +53,7 @@ impl Planner for Lightning {
         let obstacle = if stuck.cancels()? {
             PlanError::not_yet("nobody can take a Lightning payment back")
         } else {
-            match order(&attempts.request.intent, stuck.cap, quote) {
+            match order(&attempts.request.intent, stuck.max_fee, quote) {
                 Ok(planned) => return Ok(planned),
                 Err(reason) => reason,
             }

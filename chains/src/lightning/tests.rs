@@ -30,9 +30,9 @@ const ORDER_ENDS_AFTER_S: u64 = 300 + 600;
 
 /// An order that returns funds of the node.
 pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
-    // Less than the cap, so that the log could have more.
+    // Less than the max fee, so that the log could have more.
     let to = pays.destination.clone();
-    let max_fee = Amount::new(pays.fee_cap.units() / 2);
+    let max_fee = Amount::new(pays.max_fee.units() / 2);
     let amount = pays.amount_after_fee(max_fee).unwrap();
     order(context, GateAction::Return { to, amount, max_fee }, 300)
 }
@@ -114,7 +114,7 @@ fn the_error_for_a_wrong_invoice_says_what_would_be_right() {
 fn an_order_pays_the_approved_invoice_and_no_other() {
     let text = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let mut withdrawal = approved(&text);
-    let max_fee = withdrawal.intent.fee_cap;
+    let max_fee = withdrawal.intent.max_fee;
     let pay = |withdrawal: &ApprovedWithdrawal, invoice: &str, within_s| {
         order(&withdrawal.of(), GateAction::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
     };
@@ -178,13 +178,13 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
 fn another_order_follows_only_while_the_invoice_is_valid() {
     let mut withdrawal = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
     let at = |seconds| LightningTxParams { now: NOW.plus_seconds(seconds) };
-    let first = plan::order(&withdrawal.intent, withdrawal.intent.fee_cap, &at(0)).unwrap();
+    let first = plan::order(&withdrawal.intent, withdrawal.intent.max_fee, &at(0)).unwrap();
     withdrawal.judge(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
         let stuck = StuckTransfer {
             attempts: withdrawal.attempts(),
             returns,
-            cap: withdrawal.intent.fee_cap,
+            max_fee: withdrawal.intent.max_fee,
         };
         Lightning.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&at(seconds)))
     };
@@ -213,7 +213,7 @@ fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
             (to.clone(), Amount::new(amount));
         let planned = plan::order(
             &withdrawal.intent,
-            withdrawal.intent.fee_cap,
+            withdrawal.intent.max_fee,
             &LightningTxParams { now: NOW },
         );
         let unsigned = planned.unwrap().unsigned;

@@ -60,7 +60,7 @@ impl Planner for Solana {
         let keys = Keys::derive(&payer.key, from)?;
         let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, quote)?;
         let market_price = quote.unit_price;
-        let offer = Offer { price: market_price, market_price, cap: intent.fee_cap };
+        let offer = Offer { price: market_price, market_price, max_fee: intent.max_fee };
         let planned = pay(draft, intent, keys.from, &offer)?;
         check_remainder(payer, request, planned.fee)?;
         Ok((planned, Spends::Balance { own_pays_fee }))
@@ -83,7 +83,7 @@ impl Planner for Solana {
         let market_price = quote.unit_price;
         let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
         let price = market_price.max(highest.saturating_mul(2).min(max_price));
-        let offer = Offer { price, market_price, cap: stuck.cap };
+        let offer = Offer { price, market_price, max_fee: stuck.max_fee };
         let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, quote)?;
         if stuck.cancels()? {
             planned(&offer.add_to(Transaction { units: COIN_UNITS, pays: None, ..draft })?)
@@ -153,18 +153,18 @@ struct Offer {
     price: u64,
     market_price: u64,
     /// The maximum fee.
-    cap: Amount,
+    max_fee: Amount,
 }
 
 impl Offer {
-    /// Adds the price to a transaction. Fails if the cap has no room for the market's price.
+    /// Adds the price to a transaction. Fails if the max fee has no room for the market's price.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
-        let Self { price, market_price, cap } = *self;
+        let Self { price, market_price, max_fee } = *self;
         let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
-        let offered = draft.offering(price, cap)?;
+        let offered = draft.offering(price, max_fee)?;
         offered.filter(|offered| offered.unit_price >= market_price).ok_or_else(|| {
-            PlanError::above_fee_cap(format!(
-                "it costs {market_cost} lamports now, and {cap} are left of the fee cap"
+            PlanError::above_max_fee(format!(
+                "it costs {market_cost} lamports now, and {max_fee} are left of the max fee"
             ))
         })
     }

@@ -139,15 +139,15 @@ impl Transaction {
         Ok(cost(self.signers()?.len(), self.units, self.unit_price, 0, false))
     }
 
-    /// The same transaction, which offers as much as `cap` allows, but at most `price` for each unit.
+    /// The same transaction, which offers as much as `max_fee` allows, but at most `price` for each unit.
     /// `None` if it costs too much without any price.
     pub(super) fn offering(
         self,
         price: u64,
-        cap: Amount,
+        max_fee: Amount,
     ) -> Result<Option<Self>, TransactionError> {
         let free = Self { unit_price: 0, ..self };
-        let Some(room) = cap.checked_sub(free.cost()?) else { return Ok(None) };
+        let Some(room) = max_fee.checked_sub(free.cost()?) else { return Ok(None) };
         let price_limit = room.units().saturating_mul(MICROLAMPORTS).checked_div(free.units.into());
         let price_limit =
             price_limit.and_then(|price_limit| u64::try_from(price_limit).ok()).unwrap_or(u64::MAX);

@@ -64,7 +64,7 @@ impl Planner for Starknet {
                 .checked_add(1)
                 .ok_or_else(|| bad("the account has no nonce left"))?,
             min_price: 0,
-            cap: request.intent.fee_cap,
+            max_fee: request.intent.max_fee,
         };
         let sender =
             Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
@@ -92,7 +92,7 @@ impl Planner for Starknet {
             gas,
             nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt"))?,
             min_price: raised(prices.max().unwrap_or_default()),
-            cap: stuck.cap,
+            max_fee: stuck.max_fee,
         };
         let pays = !stuck.cancels()?;
         offer.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
@@ -135,34 +135,34 @@ struct Offer<'a> {
     nonce: u64,
     /// The lowest price of L2 gas.
     min_price: u128,
-    cap: Amount,
+    max_fee: Amount,
 }
 
 impl Offer<'_> {
-    /// Twice the last block's prices, at least what a replacement needs, and at most what the cap allows.
+    /// Twice the last block's prices, at least what a replacement needs, and at most what the max fee allows.
     fn bounds(&self) -> Result<Bounds, PlanError> {
         // Nonce 0 is the account's deployment, so its first payment has nonce 1.
         let is_first = self.nonce == 1;
-        let above_cap = |fee: Amount| {
-            PlanError::AboveFeeCap(format!(
-                "it costs up to {fee} fri, above the cap of {}",
-                self.cap
+        let above_max_fee = |fee: Amount| {
+            PlanError::AboveMaxFee(format!(
+                "it costs up to {fee} fri, above the max fee of {}",
+                self.max_fee
             ))
         };
         let bounds_at = |percent| bounds(self.quote, self.gas, percent);
         let current_cost = bounds_at(100).and_then(|bounds| cost(&bounds, is_first));
-        let current_cost = current_cost.ok_or_else(|| above_cap(Amount::new(u128::MAX)))?;
+        let current_cost = current_cost.ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))?;
         let min_percent =
             self.min_price.saturating_mul(100).div_ceil(self.quote.l2_gas.max(1)).max(100);
-        let scaled_cap = self.cap.units().saturating_mul(100);
-        let max_percent = scaled_cap.checked_div(current_cost.units()).unwrap_or(min_percent);
+        let scaled_max_fee = self.max_fee.units().saturating_mul(100);
+        let max_percent = scaled_max_fee.checked_div(current_cost.units()).unwrap_or(min_percent);
         if max_percent < min_percent {
-            return Err(above_cap(Amount::new(
+            return Err(above_max_fee(Amount::new(
                 current_cost.units().saturating_mul(min_percent).div_ceil(100),
             )));
         }
         bounds_at(OFFER_PERCENT.clamp(min_percent, max_percent))
-            .ok_or_else(|| above_cap(Amount::new(u128::MAX)))
+            .ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))
     }
 
     /// Plans a transaction that makes this payment, or a cancellation if there is none.

@@ -125,7 +125,7 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(deployment["constructor_calldata"], vectors.first.constructor);
     assert_eq!(instead["signature"], vectors.first.instead);
     assert_eq!((&instead["nonce"], &instead["calldata"]), (&json!("0x0"), &json!(["0x0"])));
-    // Both count towards the cap. The ledger has one nonce for all of them.
+    // Both count towards the max fee. The ledger has one nonce for all of them.
     let later = Starknet.decode(&withdrawal.of(), &vectors.ours[0].unsigned).unwrap();
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
@@ -199,23 +199,26 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
     withdrawal.judge(first).unwrap();
     let quote = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
-    let next = |returns, cap| {
-        let stuck =
-            StuckTransfer { attempts: withdrawal.attempts(), returns, cap: Amount::new(cap) };
+    let next = |returns, max_fee| {
+        let stuck = StuckTransfer {
+            attempts: withdrawal.attempts(),
+            returns,
+            max_fee: Amount::new(max_fee),
+        };
         Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.
-        for (cap, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
-            let planned = next(returns, cap).unwrap();
+        for (max_fee, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
+            let planned = next(returns, max_fee).unwrap();
             let decoded = Starknet.decode(&withdrawal.of(), &planned.unsigned).unwrap();
             assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(NONCE)]));
             assert_eq!(decoded.payments.len(), usize::from(returns.is_none()));
             assert_eq!(decoded.cost, planned.fee);
             let [_, l2_gas, _] = super::transaction::bounds(planned.unsigned.as_slice()).unwrap();
-            assert_eq!(l2_gas.price, price, "{cap}");
+            assert_eq!(l2_gas.price, price, "{max_fee}");
         }
-        assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveFeeCap(_))));
+        assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveMaxFee(_))));
     }
     let quote = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..quote });
     let current = &withdrawal.attempts().current.unsigned;

@@ -51,18 +51,18 @@ impl Planner for Tron {
         let intent = &request.intent;
         // A contract's state can change before the payment arrives. Energy that isn't used isn't paid.
         let energy_cost = energy.saturating_mul(quote.energy_price);
-        let budget = intent.fee_cap.checked_sub(Amount::new(LENGTH_COST.into()));
+        let budget = intent.max_fee.checked_sub(Amount::new(LENGTH_COST.into()));
         let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
         let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
         // The limit also covers energy that the account has rented, so 0 would allow no call.
         if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
-            return Err(PlanError::AboveFeeCap(format!(
+            return Err(PlanError::AboveMaxFee(format!(
                 "the token's contract uses {energy_cost} sun, and up to {LENGTH_COST} are charged for the length: the \
-             cap is {}, and must have room for rented energy, too",
-                intent.fee_cap
+             max fee is {}, and must have room for rented energy, too",
+                intent.max_fee
             )));
         }
-        let max_fees = MaxFees { contract: fee_limit, total: intent.fee_cap };
+        let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
         let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
         let planned = pay(sender, intent, &payer.tokens, max_fees, quote)?;
         Ok((planned, Spends::Balance { own_pays_fee: false }))
@@ -89,7 +89,7 @@ impl Planner for Tron {
         }
         // Only the first attempt had an estimate of the energy, so its limit is kept.
         let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
-        let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.cap };
+        let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.max_fee };
         if stuck.cancels()? {
             return Err(PlanError::Lapsed);
         }
@@ -141,10 +141,11 @@ fn pay(
         token,
     };
     let fee = draft.cost();
-    let cap = max_fees.total;
-    if fee > cap {
-        let reason = format!("a payment costs up to {fee} sun, and {cap} are left of the fee cap");
-        return Err(PlanError::AboveFeeCap(reason));
+    let max_fee = max_fees.total;
+    if fee > max_fee {
+        let reason =
+            format!("a payment costs up to {fee} sun, and {max_fee} are left of the max fee");
+        return Err(PlanError::AboveMaxFee(reason));
     }
     let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
     Ok(PlannedTx { unsigned: paid.encode()?.into(), fee })

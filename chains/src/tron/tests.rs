@@ -159,7 +159,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     let next = |time_ms, returns| {
         let quote = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
         let attempts = withdrawal.attempts();
-        let stuck = crate::StuckTransfer { attempts, returns, cap: withdrawal.intent.fee_cap };
+        let stuck = crate::StuckTransfer { attempts, returns, max_fee: withdrawal.intent.max_fee };
         Tron.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);

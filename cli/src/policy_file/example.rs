@@ -39,7 +39,7 @@ struct Example {
     name: String,
     asset: Asset,
     amount: String,
-    fee_cap: Option<String>,
+    max_fee: Option<String>,
     /// A label in the policy, or an address.
     to: String,
     /// The whole text of the function that is called. No rule depends on its values.
@@ -248,7 +248,7 @@ impl Example {
                 format!("`{}` is not a label or an address on {network}", self.to)
             })?,
         };
-        let cap = self.fee_cap.as_deref().unwrap_or("0");
+        let max_fee = self.max_fee.as_deref().unwrap_or("0");
         Ok(Intent {
             transfer: TransferId(Uuid::nil()),
             account: AccountId(Uuid::nil()),
@@ -266,7 +266,7 @@ impl Example {
             to_contract: false,
             reference: None,
             fees_from: AccountId(Uuid::nil()),
-            fee_cap: parse_amount(cap, network.decimals())?,
+            max_fee: parse_amount(max_fee, network.decimals())?,
         })
     }
 

@@ -72,7 +72,7 @@ struct TokenText {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct UpkeepText {
     account: AccountId,
-    cap: String,
+    max_fee: String,
     per_day: String,
     node: Option<OwnNode>,
 }
@@ -251,9 +251,9 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
 fn upkeep(network: Network, text: UpkeepText) -> Result<Upkeep> {
     let units =
         |text| within(format!("the upkeep of {network}"), parse_amount(text, network.decimals()));
-    let cap = units(&text.cap)?;
+    let max_fee = units(&text.max_fee)?;
     let per_day = units(&text.per_day)?;
-    Ok(Upkeep { account: text.account, cap, per_day, node: text.node })
+    Ok(Upkeep { account: text.account, max_fee, per_day, node: text.node })
 }
 
 fn token(asset: Asset, text: TokenText) -> Result<Token> {
@@ -276,9 +276,12 @@ pub fn write(policy: &Policy) -> Result<String> {
     let cancellation_fee =
         |(network, most): (&Network, &Amount)| (*network, format_amount(*most, network.decimals()));
     let upkeep = |(network, upkeep): (&Network, &Upkeep)| {
-        let cap = format_amount(upkeep.cap, network.decimals());
+        let max_fee = format_amount(upkeep.max_fee, network.decimals());
         let per_day = format_amount(upkeep.per_day, network.decimals());
-        (*network, UpkeepText { account: upkeep.account, cap, per_day, node: upkeep.node.clone() })
+        (
+            *network,
+            UpkeepText { account: upkeep.account, max_fee, per_day, node: upkeep.node.clone() },
+        )
     };
     let token = |(asset, token): (&Asset, &Token)| {
         let min_sweep = format_amount(token.min_sweep, token.decimals);

@@ -160,7 +160,7 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
         ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),
         ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
-        ("id = \"a\"\nfee-cap = { max = \"10.00 usd\" }", "not an amount of an asset"),
+        ("id = \"a\"\nmax-fee = { max = \"10.00 usd\" }", "not an amount of an asset"),
         (
             "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", max = \"0.000000001 litecoin/ltc\" }",
             "at most 8 decimal places",

@@ -39,7 +39,7 @@ pub(super) struct Load {
     pub(super) coins: Vec<OutPoint>,
     pub(super) amount: Amount,
     /// The most that the move may cost, fee bumps included.
-    pub(super) fee_cap: Amount,
+    pub(super) max_fee: Amount,
     /// Set if it brings gas.
     pub(super) gas_for: Option<GasReceiver>,
 }
@@ -90,7 +90,7 @@ impl Choosing<'_> {
 
     /// The most that the next move may cost.
     fn max_cost(&self) -> Amount {
-        self.limits.cap.min(self.limits.budget.left(self.limits.total))
+        self.limits.max_fee.min(self.limits.budget.left(self.limits.total))
     }
 
     fn is_given_up(&self) -> bool {
@@ -185,13 +185,13 @@ impl Choosing<'_> {
                 asset,
                 coins: Vec::new(),
                 amount: balance.free(),
-                fee_cap: max_cost.min(gas),
+                max_fee: max_cost.min(gas),
                 gas_for: None,
             }),
         }
     }
 
-    /// Sends gas for twice today's fee, as far as the cap allows. The receiver has `receiver_free`, and the wallet's own
+    /// Sends gas for twice today's fee, as far as the max fee allows. The receiver has `receiver_free`, and the wallet's own
     /// address `own_free`.
     fn send_gas(
         &self,
@@ -204,22 +204,22 @@ impl Choosing<'_> {
         let Some(gas_move_fee) = (self.fee)(native, self.key, 1) else {
             return Choice::TooExpensive;
         };
-        let cap = self.max_cost();
-        let room = cap.checked_sub(gas_move_fee).filter(|room| *room >= fee);
+        let max_cost = self.max_cost();
+        let room = max_cost.checked_sub(gas_move_fee).filter(|room| *room >= fee);
         let Some(room) = room else { return Choice::TooExpensive };
         let twice = fee.checked_add(fee).unwrap_or(fee).min(room);
         let amount = twice.checked_sub(receiver_free).unwrap_or_default();
-        let fee_cap = cap.checked_sub(amount).unwrap_or_default();
-        if fee_cap < gas_move_fee {
+        let max_fee = max_cost.checked_sub(amount).unwrap_or_default();
+        if max_fee < gas_move_fee {
             return Choice::TooExpensive;
         }
-        if amount.checked_add(fee_cap).is_none_or(|sum| sum > own_free) {
+        if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free) {
             return Choice::Needs(fee, AddressPath::OWN);
         }
         let from = AddressPath::OWN;
         let coins = Vec::new();
         let gas_for = Some(receiver);
-        Choice::Move(Load { from, asset: native, coins, amount, fee_cap, gas_for })
+        Choice::Move(Load { from, asset: native, coins, amount, max_fee, gas_for })
     }
 
     fn choose_native(&self, from: AddressPath, parts: &[(Option<&OutPoint>, Amount)]) -> Choice {
@@ -260,8 +260,8 @@ pub(super) fn choose(
         Some((count, amount)) => {
             let coins = parts.iter().take(count).filter_map(|(outpoint, _)| outpoint.cloned());
             let coins = coins.collect();
-            let fee_cap = max_cost.min(max_move_cost(amount));
-            Choice::Move(Load { from, asset, coins, amount, fee_cap, gas_for: None })
+            let max_fee = max_cost.min(max_move_cost(amount));
+            Choice::Move(Load { from, asset, coins, amount, max_fee, gas_for: None })
         }
         None if is_worth_it => Choice::TooExpensive,
         None => Choice::TooLittle,

@@ -66,7 +66,7 @@ fn rotated(balance: u128) -> State {
         wallet: OLD,
         successor: NEW,
         fees_from: AccountId(Uuid::from_u128(8)),
-        fee_cap: Amount::new(1_000),
+        max_fee: Amount::new(1_000),
         fee_total: Amount::new(1_500),
     };
     let approved = RotationApproved { rotation, proposal: PROPOSAL, maker: MAKER };
@@ -87,10 +87,10 @@ fn running_low() -> State {
     let mut policy = policy_for(Vec::new(), []);
     policy.rules.push(rule("ceiling", ceiling));
     let account = AccountId(Uuid::from_u128(8));
-    let cap = Amount::new(1_000);
+    let max_fee = Amount::new(1_000);
     policy
         .upkeep
-        .insert(NETWORK, Upkeep { account, cap, per_day: Amount::new(10_000), node: None });
+        .insert(NETWORK, Upkeep { account, max_fee, per_day: Amount::new(10_000), node: None });
     let log = LogId(Uuid::from_u128(9));
     let governance = governance_for(log, Vec::new(), policy).into();
     let initialized = Initialized { governance, signatures: Vec::new() };
@@ -136,14 +136,14 @@ fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
     let Step::Execute(command) = next(&state, 960) else { panic!("it executes nothing") };
     assert_eq!(*command, Command::RetireKey { wallet: OLD });
     // With lower fees the same amount is worth a move, which may cost a 21st of it.
-    assert_eq!(swept(next(&state, 900)).intent.fee_cap, Amount::new(952));
+    assert_eq!(swept(next(&state, 900)).intent.max_fee, Amount::new(952));
 }
 
 /// The limit is the approved cost.
 #[test]
 fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
-    assert!(alarm(next(&state, 1_001)).contains("higher fee_cap"));
+    assert!(alarm(next(&state, 1_001)).contains("higher max_fee"));
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
@@ -155,7 +155,7 @@ fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
     }
     // The first move was authorised to cost 800, so 700 of 1 500 are left.
     assert!(alarm(next(&state, 701)).contains("higher fee_total"));
-    assert_eq!(swept(next(&state, 700)).intent.fee_cap, Amount::new(700));
+    assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
 }
 
@@ -175,16 +175,16 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     let amount = Amount::new(70);
     let received = FundsReceived { deposit, path: AddressPath::OWN, asset: token, amount };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
-    let choose = |fee: u128, cap: u128| {
-        let cap = Amount::new(cap);
+    let choose = |fee: u128, max_fee: u128| {
+        let max_fee = Amount::new(max_fee);
         let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
-        let limits = MoveLimits { cap, total: cap, ..limits };
+        let limits = MoveLimits { max_fee, total: max_fee, ..limits };
         chosen(&state, &tokens, &limits, fee)
     };
-    let load = |fee_cap: u128| {
+    let load = |max_fee: u128| {
         let from = AddressPath::OWN;
-        let fee_cap = Amount::new(fee_cap);
-        Choice::Move(Load { from, asset: token, coins: Vec::new(), amount, fee_cap, gas_for: None })
+        let max_fee = Amount::new(max_fee);
+        Choice::Move(Load { from, asset: token, coins: Vec::new(), amount, max_fee, gas_for: None })
     };
     assert_eq!(choose(900, 1_000), load(1_000));
     assert_eq!(choose(900, 6_000), load(5_000), "it costs no more than the wallet has");
@@ -236,12 +236,12 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     let gas_receiver = GasReceiver { address: client, deposit };
     let Choice::Move(gas) = chosen(&state, &tokens, &limits, 200) else { panic!("no gas") };
     assert_eq!((gas.from, gas.gas_for), (AddressPath::OWN, Some(gas_receiver)));
-    assert_eq!((gas.amount, gas.fee_cap), (Amount::new(400), Amount::new(600)));
+    assert_eq!((gas.amount, gas.max_fee), (Amount::new(400), Amount::new(600)));
     assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive);
     receive(&mut state, COINS, 400);
     let Choice::Move(load) = chosen(&state, &tokens, &limits, 300) else { panic!("no move") };
     assert_eq!((load.from, load.asset, load.amount), (client, token, Amount::new(70)));
-    assert_eq!(load.fee_cap, Amount::new(400), "it costs no more than the address has");
+    assert_eq!(load.max_fee, Amount::new(400), "it costs no more than the address has");
     // The gas for this deposit was requested already, and fees have risen since.
     let transfer = TransferId::for_gas(deposit, Timestamp::EPOCH);
     let derived =

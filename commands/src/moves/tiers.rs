@@ -120,14 +120,14 @@ fn move_excess(
     if amount.is_zero() {
         return Ok(Step::Wait(Wait::new("what is above the ceiling is in UTXOs with tokens")));
     }
-    let max_cost = limits.cap.min(limits.budget.left(limits.total));
-    let fee_cap = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
-    let cost = fee(asset, key, coins.len()).filter(|cost| *cost <= fee_cap);
+    let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
+    let max_fee = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
+    let cost = fee(asset, key, coins.len()).filter(|cost| *cost <= max_fee);
     let Some(cost) = cost else { return Ok(too_expensive(limits)) };
-    if !asset.is_native() && from.funds.free(from.network.native_asset()) < fee_cap {
+    if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
         return Ok(needs_coins(from, cost, AddressPath::OWN));
     }
-    let load = Load { from: AddressPath::OWN, asset, coins, amount, fee_cap, gas_for: None };
+    let load = Load { from: AddressPath::OWN, asset, coins, amount, max_fee, gas_for: None };
     request_move(input, limits, load)
 }
 
@@ -162,7 +162,7 @@ fn request_refill(
     };
     let WalletCeiling { asset, keep, colder, .. } = *ceiling;
     let from = holding(state, colder)?;
-    let fee_reserve = if asset.is_native() { limits.cap } else { Amount::ZERO };
+    let fee_reserve = if asset.is_native() { limits.max_fee } else { Amount::ZERO };
     let available = from.funds.free(asset).checked_sub(fee_reserve).unwrap_or_default();
     let missing = keep.checked_sub(to.funds.total(asset)).unwrap_or_default();
     let amount = missing.min(available);

@@ -24,14 +24,14 @@ pub(super) struct Gathering {
 }
 
 /// Whether the rules let a transfer join a batch, and it would do no harm there. Others would pay the fee of one whose
-/// cap is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
+/// max fee is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
 fn suits_batch(state: &State, id: TransferId, quote: &TxParams) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
     let holding = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&holding.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
     let min_amount = planner.min_payment(intent.asset, &intent.destination).ok()?;
-    Some(intent.fee_cap >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
+    Some(intent.max_fee >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
 }
 
 fn is_approved(state: &State, id: TransferId) -> bool {

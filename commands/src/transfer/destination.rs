@@ -21,8 +21,8 @@ use tokio::time::timeout;
 /// Somebody who asks for a payment waits for the node's answer, at most this long.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The default fee cap is so many times the estimate, because fees can rise until the payment is in a block.
-const FEE_CAP_FACTOR: u128 = 3;
+/// The default max fee is so many times the estimate, because fees can rise until the payment is in a block.
+const MAX_FEE_FACTOR: u128 = 3;
 /// A quarter of the policy's limit counts as enough for a payment whose fee is uncertain.
 const AMPLE_DIVISOR: u128 = 4;
 
@@ -71,52 +71,55 @@ pub async fn check_payment(
     }
 }
 
-/// Returns the fee cap for a payment whose maker names none: three times the estimate, or without one all that the policy
-/// allows. It is lowered to what the account and the wallet have. The intent's own cap is ignored.
-pub async fn default_fee_cap(
+/// Returns the max fee for a payment whose maker names none: three times the estimate, or without one all that the policy
+/// allows. It is lowered to what the account and the wallet have. The intent's own max fee is ignored.
+pub async fn default_max_fee(
     bus: &Bus,
     nodes: &ChainNodes,
     intent: &Intent,
     maker: PersonId,
 ) -> Amount {
-    // The request is refused with this cap too, and its refusal says what is really wrong.
+    // The request is refused with this max fee too, and its refusal says what is really wrong.
     let smallest = Amount::new(1);
     let now = bus.now();
-    let Some(mut transfer) = bus.read(|state| with_highest_cap(state, intent, maker, now)) else {
+    let Some(mut transfer) = bus.read(|state| with_highest_max_fee(state, intent, maker, now))
+    else {
         return smallest;
     };
-    let max_cap = transfer.intent.fee_cap;
-    // Planners demand that the wallet has the whole cap, although the fee is usually far lower.
+    let highest_max_fee = transfer.intent.max_fee;
+    // Planners demand that the wallet has the whole max fee, although the fee is usually far lower.
     let in_wallet = bus
         .read(|state| funds(state, intent).map(|funds| funds.total(intent.network.native_asset())));
     let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
-    transfer.intent.fee_cap = left_in_wallet.map_or(max_cap, |left| left.min(max_cap));
+    transfer.intent.max_fee =
+        left_in_wallet.map_or(highest_max_fee, |left| left.min(highest_max_fee));
     let available =
         bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.active().ok()?.available()));
     let left_in_account = available.and_then(|available| left_for_fee(intent, available));
-    let mut left_for_cap = left_in_wallet.into_iter().chain(left_in_account).min();
+    let mut left_for_max_fee = left_in_wallet.into_iter().chain(left_in_account).min();
     if bus.read(|state| lacks_grant(state, intent)) {
         // The other half stays for the grant and the revocation of the call's allowance.
-        left_for_cap = left_for_cap.map(|left| Amount::new(left.units() / 2));
+        left_for_max_fee = left_for_max_fee.map(|left| Amount::new(left.units() / 2));
     }
-    let quarter_of_limit = Amount::new(max_cap.units() / AMPLE_DIVISOR);
-    let (min_cap, preferred_cap) = match estimate_fee(bus, nodes, &transfer).await {
+    let quarter_of_limit = Amount::new(highest_max_fee.units() / AMPLE_DIVISOR);
+    let (lowest_max_fee, preferred_max_fee) = match estimate_fee(bus, nodes, &transfer).await {
         Ok(FeeEstimate::Planned(fee)) => {
-            let multiple = Amount::new(fee.units().saturating_mul(FEE_CAP_FACTOR));
+            let multiple = Amount::new(fee.units().saturating_mul(MAX_FEE_FACTOR));
             // Other payments can take the UTXOs of this estimate first, and then it needs many small ones.
             let has_utxos =
                 bus.read(|state| funds(state, intent).is_some_and(|funds| funds.coins().is_ok()));
             (fee, if has_utxos { multiple.max(quarter_of_limit) } else { multiple })
         }
-        Ok(FeeEstimate::Unknown(_)) | Err(_) => (quarter_of_limit, max_cap),
+        Ok(FeeEstimate::Unknown(_)) | Err(_) => (quarter_of_limit, highest_max_fee),
     };
     // With less than it needs, the payment would be stuck. It is better that it is refused for the lack of money.
-    let affordable_cap = left_for_cap.map_or(preferred_cap, |left| left.max(min_cap));
-    preferred_cap.min(affordable_cap).min(max_cap).max(smallest)
+    let affordable_max_fee =
+        left_for_max_fee.map_or(preferred_max_fee, |left| left.max(lowest_max_fee));
+    preferred_max_fee.min(affordable_max_fee).min(highest_max_fee).max(smallest)
 }
 
-/// Returns the payment with the highest fee cap that it can have. `None` if it is refused with any cap.
-fn with_highest_cap(
+/// Returns the payment with the highest max fee that it can have. `None` if it is refused with any max fee.
+fn with_highest_max_fee(
     state: &State,
     intent: &Intent,
     maker: PersonId,
@@ -128,17 +131,17 @@ fn with_highest_cap(
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
-        let RuleEffect::FeeCap(limit) = &rule.demand else { return None };
+        let RuleEffect::MaxFee(limit) = &rule.demand else { return None };
         Some(limit.max)
     });
-    let mut fee_cap = limits.min()?;
+    let mut max_fee = limits.min()?;
     if intent.includes_fee {
-        // Enough must arrive even if the network takes the whole cap.
+        // Enough must arrive even if the network takes the whole max fee.
         let least = min_payment(intent.network, intent.asset, &intent.destination).ok()?;
-        fee_cap = fee_cap.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
+        max_fee = max_fee.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
     }
     let requested = Requested {
-        intent: Intent { fee_cap, ..intent.clone() },
+        intent: Intent { max_fee, ..intent.clone() },
         maker,
         proposal: None,
         client,
@@ -169,7 +172,7 @@ async fn estimate_fee(
     let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, transfer)).await;
     let timed_out = |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned()));
     let reason = match planned.unwrap_or_else(timed_out) {
-        // An order to our own node offers the whole cap.
+        // An order to our own node offers the whole max fee.
         Ok(Ok(_)) if transfer.intent.network.has_own_node() => {
             "the fee depends on the route, which the node finds only when it pays".to_owned()
         }
@@ -220,10 +223,10 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
             );
             (ErrorCode::DestinationRejects, reason)
         }
-        PlanError::AboveFeeCap(reason) => (
-            ErrorCode::FeeCap,
+        PlanError::AboveMaxFee(reason) => (
+            ErrorCode::MaxFee,
             format!(
-                "the network takes more now, so name a higher fee cap if the policy allows one, or wait: {reason}"
+                "the network takes more now, so name a higher max fee if the policy allows one, or wait: {reason}"
             ),
         ),
         PlanError::TooLarge(reason) => {
@@ -281,8 +284,8 @@ pub(super) fn address_at(
     address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
 }
 
-/// The amount that arrives if the transfer costs its whole fee cap.
+/// The amount that arrives if the transfer costs its whole max fee.
 fn smallest_payment(intent: &Intent) -> Result<Payment, Refusal> {
-    let amount = intent.amount_after_fee(intent.fee_cap)?;
+    let amount = intent.amount_after_fee(intent.max_fee)?;
     Ok(Payment { asset: intent.asset, to: intent.destination.clone(), amount })
 }

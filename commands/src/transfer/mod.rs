@@ -34,7 +34,7 @@ mod watch;
 pub use crate::lookup::trusted_holders;
 pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
 pub(crate) use destination::estimate;
-pub use destination::{FeeEstimate, check_payment, default_fee_cap, pays_contract};
+pub use destination::{FeeEstimate, check_payment, default_max_fee, pays_contract};
 pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure};
 
 use self::{

@@ -32,18 +32,18 @@ const fn is_multisig(key: &ActiveKey) -> bool {
 }
 
 /// Whether the job `moves` would ask for the same move of a token again if this one failed. It doesn't if the node says
-/// that the contract rejects the move, or if fees have risen above the cap.
+/// that the contract rejects the move, or if fees have risen above the max fee.
 fn would_be_repeated(
     request: &TransferRequest,
     tokens: &Tokens,
     estimate: &Estimate,
     quote: &TxParams,
 ) -> bool {
-    let Intent { network, asset, fee_cap, .. } = request.intent;
+    let Intent { network, asset, max_fee, .. } = request.intent;
     let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(quote));
     let is_open = tokens.get(asset).is_some_and(|token| !token.closed);
     let is_rejected = matches!(estimate, Estimate::Fails { .. });
-    is_open && !is_rejected && fee.is_none_or(|fee| fee <= fee_cap)
+    is_open && !is_rejected && fee.is_none_or(|fee| fee <= max_fee)
 }
 
 /// Builds the transaction of the first attempt, and has the node run it before anybody signs it.
@@ -224,12 +224,12 @@ impl Transfers {
                 let action = "ask the payee to accept it, or cancel the transfer";
                 (would_fail(reason), Role::Initiator, action)
             }
-            PlanError::AboveFeeCap(reason) if is_payment => {
-                (reason, Role::Initiator, "propose a higher fee cap, or cancel the transfer")
+            PlanError::AboveMaxFee(reason) if is_payment => {
+                (reason, Role::Initiator, "propose a higher max fee, or cancel the transfer")
             }
             // No other transfer can bring gas for the same deposit.
             PlanError::WouldFail(reason)
-            | PlanError::AboveFeeCap(reason)
+            | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason)
                 if brings_gas =>
             {
@@ -241,13 +241,13 @@ impl Transfers {
                 let action = "find out why: the server tries the move again by itself";
                 (would_fail(reason), Role::Officer, action)
             }
-            PlanError::WouldFail(reason) | PlanError::AboveFeeCap(reason) if would_be_repeated => {
+            PlanError::WouldFail(reason) | PlanError::AboveMaxFee(reason) if would_be_repeated => {
                 let action = "wait for lower fees, or close the token in the policy";
                 (reason, Role::Officer, action)
             }
             // The job `moves` asks for another one that is worth the new fees and doesn't fail.
             PlanError::WouldFail(reason)
-            | PlanError::AboveFeeCap(reason)
+            | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason) => return self.fail(id, reason, Vec::new()).await,
         };
         Ok(self.alarm(reason, role, action))

@@ -15,9 +15,10 @@ use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
 };
 use strongroom_domain::{
-    Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
+    Command, Network, Refusal, SignerId, State, TransferId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
+    max_cancellation_fee,
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
@@ -155,12 +156,12 @@ impl Transfers {
         let planned = self.bus.read(|state| {
             let holding = holding(state, attempts.request.intent.wallet)?;
             let holders = key_and_holders(state, holding.key)?;
-            let approved = attempts.request.intent.fee_cap;
-            let cap = if cancels { cancellation_cap(state, attempts) } else { approved };
-            // Earlier attempts may have paid fees without moving anything, and the cap is for all attempts together.
+            let approved = attempts.request.intent.max_fee;
+            let max_fee = if cancels { max_cancellation_fee(state, attempts) } else { approved };
+            // Earlier attempts may have paid fees without moving anything, and the max fee is for all attempts together.
             let lost_fees = TransferContext::from_state(state, id)?.lost_before(next_number)?;
-            let remaining_cap = cap.checked_sub(lost_fees).unwrap_or_default();
-            let stuck = StuckTransfer { attempts, returns, cap: remaining_cap };
+            let remaining_max_fee = max_fee.checked_sub(lost_fees).unwrap_or_default();
+            let stuck = StuckTransfer { attempts, returns, max_fee: remaining_max_fee };
             let context = WalletContext::from_state(state, attempts.request.intent.wallet)?
                 .paying(&attempts.request);
             Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), holders))
@@ -204,7 +205,7 @@ impl Transfers {
     ) -> Result<Next, StepError> {
         let (reason, (role, action)) = match plan_error {
             PlanError::Lapsed => return self.lapse(id, attempts.request.intent.network()).await,
-            PlanError::AboveFeeCap(reason) => (reason, above_cap(attempts, cancels)),
+            PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
             PlanError::WouldFail(reason) => {
                 let reason = format!("the node expects the transaction to fail: {reason}");
                 (reason, (Role::Initiator, "remove the cause, or propose to abandon the transfer"))
@@ -309,12 +310,12 @@ impl Transfers {
 }
 
 /// Returns who can do what if a replacement would cost too much.
-fn above_cap(attempts: &Attempts, cancels: bool) -> (Role, &'static str) {
+fn above_max_fee(attempts: &Attempts, cancels: bool) -> (Role, &'static str) {
     let is_payment = !cancels && !attempts.request.is_automatic();
     if attempts.is_abandoned() {
         (Role::Compliance, "propose a policy with a higher cancellation fee for this network")
     } else if is_payment {
-        (Role::Initiator, "propose a higher fee cap, or to abandon the transfer")
+        (Role::Initiator, "propose a higher max fee, or to abandon the transfer")
     } else {
         (Role::Initiator, "propose to abandon the transfer, unless it can wait for lower fees")
     }

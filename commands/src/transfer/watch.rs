@@ -54,8 +54,8 @@ pub(super) struct Watching {
 
 struct RememberedRejection {
     attempt: u32,
-    /// The transfer's fee cap then. If it was raised, another attempt may be accepted, so the rejection is forgotten.
-    fee_cap: Amount,
+    /// The transfer's max fee then. If it was raised, another attempt may be accepted, so the rejection is forgotten.
+    max_fee: Amount,
     rejection: BroadcastRejection,
     /// The node rejected the attempt before it for the same reason.
     is_repeated: bool,
@@ -95,9 +95,9 @@ impl Watching {
         rejection: &BroadcastRejection,
     ) -> Option<BroadcastRejection> {
         let attempt = attempts.current.attempt;
-        let fee_cap = attempts.request.intent.fee_cap;
+        let max_fee = attempts.request.intent.max_fee;
         self.last_rejection =
-            remember_rejection(self.last_rejection.take(), attempt, fee_cap, rejection);
+            remember_rejection(self.last_rejection.take(), attempt, max_fee, rejection);
         let last = self.last_rejection.as_ref().filter(|last| last.is_repeated);
         let last = last.filter(|last| last.attempt == attempt && attempts.returns.is_none());
         last.map(|last| last.rejection.clone())
@@ -112,11 +112,11 @@ impl Watching {
 fn remember_rejection(
     last: Option<RememberedRejection>,
     attempt: u32,
-    fee_cap: Amount,
+    max_fee: Amount,
     rejection: &BroadcastRejection,
 ) -> Option<RememberedRejection> {
     let last =
-        last.filter(|last| last.fee_cap == fee_cap && last.time.elapsed() < REJECTION_LIFETIME);
+        last.filter(|last| last.max_fee == max_fee && last.time.elapsed() < REJECTION_LIFETIME);
     if !matches!(
         rejection.reason,
         RejectionReason::FeeTooLow | RejectionReason::InsufficientFunds | RejectionReason::Invalid
@@ -128,7 +128,7 @@ fn remember_rejection(
         is_same && (last.is_repeated || last.attempt < attempt)
     });
     let rejection = rejection.clone();
-    Some(RememberedRejection { attempt, fee_cap, rejection, is_repeated, time: Instant::now() })
+    Some(RememberedRejection { attempt, max_fee, rejection, is_repeated, time: Instant::now() })
 }
 
 /// What the chain says about the transfer's signed attempts.
@@ -508,9 +508,9 @@ mod tests {
     fn the_same_rejection_of_two_attempts_is_repeated() {
         use RejectionReason::{Expired, FeeTooLow, Invalid};
         let is_repeated = |rejections: &[(u32, u128, RejectionReason)]| {
-            let last = rejections.iter().fold(None, |last, (attempt, fee_cap, reason)| {
+            let last = rejections.iter().fold(None, |last, (attempt, max_fee, reason)| {
                 let rejection = BroadcastRejection { reason: *reason, message: String::new() };
-                remember_rejection(last, *attempt, Amount::new(*fee_cap), &rejection)
+                remember_rejection(last, *attempt, Amount::new(*max_fee), &rejection)
             });
             last.is_some_and(|last| last.is_repeated)
         };

@@ -48,7 +48,7 @@ pub struct RequestTransaction {
     /// estimated fee, and with UTXOs at least a quarter of what the policy allows. Without an estimate: all of that. It
     /// is lowered to what the account has, and to the policy's limit.
     #[schema(value_type = Option<String>, example = "10000")]
-    pub fee_cap: Option<Amount>,
+    pub max_fee: Option<Amount>,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
     /// names under `upkeep`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
@@ -75,7 +75,7 @@ pub struct RequestedCall {
 #[serde(deny_unknown_fields)]
 pub struct OpenProposal {
     /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
-    /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `fee_cap`.
+    /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `max_fee`.
     /// The server also fills in the `content` of `confirm-on-chain`.
     #[schema(value_type = Object)]
     pub subject: Subject,

@@ -30,14 +30,14 @@ events! {
     /// Part of the balance is reserved for a transfer.
     pub struct HoldPlaced = "account.hold-placed" {
         pub transfer: TransferId,
-        /// Amount and fee cap together. A transfer of a token has a separate hold for the fee cap.
+        /// Amount and max fee together. A transfer of a token has a separate hold for the max fee.
         pub amount: Amount,
     }
 
-    /// More is reserved, because the transfer's fee cap was raised.
+    /// More is reserved, because the transfer's max fee was raised.
     pub struct HoldRaised = "account.hold-raised" {
         pub transfer: TransferId,
-        /// The new total: amount and raised fee cap together.
+        /// The new total: amount and raised max fee together.
         pub amount: Amount,
     }
 

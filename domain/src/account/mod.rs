@@ -1,5 +1,5 @@
-//! An account: what we owe one client in one asset. Each transfer first reserves its amount and fee
-//! cap with a hold, so that no money is promised twice. What no hold reserves is available, and
+//! An account: what we owe one client in one asset. Each transfer first reserves its amount and max
+//! fee with a hold, so that no money is promised twice. What no hold reserves is available, and
 //! never becomes negative: if a reorganisation takes back more, the client owes us the rest, as a
 //! shortfall.
 
@@ -96,13 +96,13 @@ pub enum Command {
         cause: Cause,
         amount: Amount,
     },
-    /// Reserves amount and fee cap for a transfer.
+    /// Reserves amount and max fee for a transfer.
     PlaceHold {
         transfer: TransferId,
         asset: Asset,
         amount: Amount,
     },
-    /// Reserves more, because the transfer's fee cap was raised.
+    /// Reserves more, because the transfer's max fee was raised.
     RaiseHold {
         transfer: TransferId,
         /// The new total.
@@ -130,7 +130,7 @@ pub struct Charge {
     pub paid: Amount,
     /// The part of the network's fee that the hold pays.
     pub fee: Amount,
-    /// What is above the approved fee cap or above the hold, which the institution bears.
+    /// What is above the approved max fee or above the hold, which the institution bears.
     pub institution_share: Amount,
 }
 
@@ -268,7 +268,7 @@ impl ActiveAccount {
         if self.holds.contains_key(&transfer) {
             return ErrorCode::HoldState.refuse("this transfer already has a hold");
         }
-        self.check_available(amount, &format!("amount and fee cap are {amount} together"))?;
+        self.check_available(amount, &format!("amount and max fee are {amount} together"))?;
         Ok(vec![HoldPlaced { transfer, amount }.into()])
     }
 

@@ -27,7 +27,7 @@ pub struct SignableAttempt<'log> {
     receiver: Option<(&'log ActiveWallet, &'log ActiveKey)>,
     attempts: &'log Attempts,
     tokens: &'log Tokens,
-    cancellation_cap: Amount,
+    max_cancellation_fee: Amount,
     delay_s: u64,
     members: Vec<AuthorisedMember<'log>>,
 }
@@ -77,8 +77,8 @@ impl<'log> SignableAttempt<'log> {
     }
 
     /// The most that the attempt may cost if it is a cancellation.
-    pub const fn cancellation_cap(&self) -> Amount {
-        self.cancellation_cap
+    pub const fn max_cancellation_fee(&self) -> Amount {
+        self.max_cancellation_fee
     }
 
     pub const fn wallet(&self) -> WalletId {
@@ -177,7 +177,7 @@ pub(super) fn authorised(
         receiver: receiver(state, attempts)?,
         attempts,
         tokens: &state.policy()?.tokens,
-        cancellation_cap: decision::cancellation_cap(state, attempts),
+        max_cancellation_fee: decision::max_cancellation_fee(state, attempts),
         delay_s,
         members,
     })
@@ -347,7 +347,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     if request.held()?.iter().all(is_held) {
         Ok(())
     } else {
-        ErrorCode::HoldState.refuse("the account hasn't set aside the amount and the fee cap")
+        ErrorCode::HoldState.refuse("the account hasn't set aside the amount and the max fee")
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     order,
     transfer::{
         self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout,
-        BatchRole, Batched, Confirmed, Failed, FeeCapRaised, MAX_MEMBERS, ReturnAuthorised,
+        BatchRole, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorised,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
     wallet::{self, OutPoint, Tier, UtxosReserved},
@@ -106,7 +106,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
         account: nobody,
         fees_from: nobody,
         amount: sum(members.iter().map(|member| member.amount))?,
-        fee_cap: sum(members.iter().map(|member| member.fee_cap))?,
+        max_fee: sum(members.iter().map(|member| member.max_fee))?,
         destination: change.clone(),
         request: None,
         call: None,
@@ -178,8 +178,8 @@ pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
             // `authorise` has made all events already.
             break;
         } else if let Some(batch) = transfer.batch() {
-            let TransferEvent::FeeCapRaised(raised) = event else { return refuse_member(batch) };
-            following = following.and(raise_fee_cap(state, batch, *id, raised)?);
+            let TransferEvent::MaxFeeRaised(raised) = event else { return refuse_member(batch) };
+            following = following.and(raise_max_fee(state, batch, *id, raised)?);
         } else if let Some(attempts) = transfer.watched().filter(|_| transfer.is_batch()) {
             following = following.and(follow(state, attempts, event)?);
         }
@@ -192,17 +192,17 @@ pub(crate) fn refuse_member<T>(batch: TransferId) -> Result<T, Refusal> {
     refuse(format!("it is paid together with others: ask this of its batch, transfer {batch}"))
 }
 
-/// Raises the fee cap of a batch together with that of a member, so that it stays the sum of all.
-fn raise_fee_cap(
+/// Raises the max fee of a batch together with that of a member, so that it stays the sum of all.
+fn raise_max_fee(
     state: &State,
     batch: TransferId,
     member: TransferId,
-    raised: &FeeCapRaised,
+    raised: &MaxFeeRaised,
 ) -> DecisionResult {
     let request = state.request(batch)?;
-    let more = raised.fee_cap.saturating_sub(state.request(member)?.intent.fee_cap);
-    let fee_cap = sum([request.intent.fee_cap, more].into_iter())?;
-    Ok(event_of(batch, FeeCapRaised { fee_cap, ..raised.clone() }))
+    let more = raised.max_fee.saturating_sub(state.request(member)?.intent.max_fee);
+    let max_fee = sum([request.intent.max_fee, more].into_iter())?;
+    Ok(event_of(batch, MaxFeeRaised { max_fee, ..raised.clone() }))
 }
 
 /// Returns what an event of a batch means for its members.
@@ -235,8 +235,8 @@ fn copy_to_members(
         E::Confirmed(Confirmed { fee, .. }) | E::Abandoned(Abandoned { fee, .. }) => *fee,
         _ => Amount::ZERO,
     };
-    let caps: Vec<_> = members.iter().map(|member| member.intent.fee_cap).collect();
-    let shares = members.iter().zip(fee_shares(fee, &caps));
+    let max_fees: Vec<_> = members.iter().map(|member| member.intent.max_fee).collect();
+    let shares = members.iter().zip(fee_shares(fee, &max_fees));
     shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
 }
 

@@ -47,7 +47,7 @@ fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
 }
 
 /// Returns the only move that the allowance of this call can have next: first its grant, and then its revocation. It
-/// sends no coins to the token's contract, and has the highest fee cap that moves may have.
+/// sends no coins to the token's contract, and has the highest max fee that moves may have.
 pub fn allowance_move(
     state: &State,
     call: TransferId,
@@ -84,7 +84,7 @@ pub fn allowance_move(
         call: Some(Box::new(approve)),
         to_contract: true,
         fees_from: limits.account,
-        fee_cap: limits.cap,
+        max_fee: limits.max_fee,
     };
     let internal = InternalTransfer {
         from: AddressPath::OWN,
@@ -109,7 +109,7 @@ pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
     Some(*call)
 }
 
-/// Checks a grant or revocation. The server chooses only its id and its fee cap.
+/// Checks a grant or revocation. The server chooses only its id and its max fee.
 pub(super) fn check_move(
     state: &State,
     call: TransferId,
@@ -117,7 +117,7 @@ pub(super) fn check_move(
     now: Timestamp,
 ) -> Result<(), Refusal> {
     let mut expected = allowance_move(state, call, requested.intent.transfer, now)?;
-    expected.intent.fee_cap = requested.intent.fee_cap;
+    expected.intent.max_fee = requested.intent.max_fee;
     if *requested == expected {
         return Ok(());
     }

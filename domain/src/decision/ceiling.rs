@@ -113,9 +113,9 @@ pub(super) fn refill(
     if !holding.addresses.get(&intent.destination).is_some_and(is_own) {
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
-    let Upkeep { account, cap, .. } = *moves::upkeep(state, intent.network())?;
-    if intent.account != account || intent.fees_from != account || intent.fee_cap > cap {
-        return refuse(format!("account {account} must pay the fee, and at most {cap}"));
+    let Upkeep { account, max_fee, .. } = *moves::upkeep(state, intent.network())?;
+    if intent.account != account || intent.fees_from != account || intent.max_fee > max_fee {
+        return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }
     if intent.includes_fee {
         return refuse("the fee of a refill doesn't come out of its amount");

@@ -438,7 +438,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
 }
 
 /// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
-/// because its fee cap is too low. While people are asked, its maker cancels the proposal instead.
+/// because its max fee is too low. While people are asked, its maker cancels the proposal instead.
 pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {

@@ -53,7 +53,7 @@ fn split(
     let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();
     // After a reorganisation, another attempt can pay more than was reserved again.
     let own_paid = paid.min(hold);
-    let own_fee = fee.min(intent.fee_cap).min(rest(hold, own_paid));
+    let own_fee = fee.min(intent.max_fee).min(rest(hold, own_paid));
     let institution_share =
         rest(paid, own_paid).checked_add(rest(fee, own_fee)).unwrap_or_default();
     let Intent { transfer, wallet, .. } = *intent;

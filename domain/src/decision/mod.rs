@@ -58,7 +58,7 @@ pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
 pub use signers::{check_programs, check_trusted};
-pub use stuck::cancellation_cap;
+pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
 pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use wallets::next_path;

@@ -32,7 +32,7 @@ pub struct MoveLimits {
     /// The institution's account that pays the fees.
     pub account: AccountId,
     /// For one move.
-    pub cap: Amount,
+    pub max_fee: Amount,
     /// For all moves of a rotation, or of a day.
     pub total: Amount,
     /// What moves were authorised to cost so far.
@@ -44,19 +44,26 @@ impl MoveLimits {
     pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
         let holding = state.active_wallet(id)?;
         if let Some(approved) = &holding.rotation {
-            let Rotation { successor, fees_from, fee_cap, fee_total, .. } = approved.rotation;
+            let Rotation { successor, fees_from, max_fee, fee_total, .. } = approved.rotation;
             return Ok(Self {
                 rotation: Some(approved.proposal),
                 to: successor,
                 account: fees_from,
-                cap: fee_cap,
+                max_fee,
                 total: fee_total,
                 budget: state.budgets.get(&id).cloned().unwrap_or_default(),
             });
         }
-        let Upkeep { account, cap, per_day, .. } = *upkeep(state, holding.network)?;
+        let Upkeep { account, max_fee, per_day, .. } = *upkeep(state, holding.network)?;
         let budget = state.upkeep.get(&holding.network).cloned().unwrap_or_default();
-        Ok(Self { rotation: None, to: id, account, cap, total: per_day, budget: budget.on(now) })
+        Ok(Self {
+            rotation: None,
+            to: id,
+            account,
+            max_fee,
+            total: per_day,
+            budget: budget.on(now),
+        })
     }
 }
 
@@ -86,10 +93,10 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     if intent.account != limits.account || intent.fees_from != limits.account {
         return refuse(format!("its fee must come from account {}", limits.account));
     }
-    if intent.fee_cap.is_zero() || intent.fee_cap > limits.cap {
-        return refuse(format!("it may cost at most {}, not {}", limits.cap, intent.fee_cap));
+    if intent.max_fee.is_zero() || intent.max_fee > limits.max_fee {
+        return refuse(format!("it may cost at most {}, not {}", limits.max_fee, intent.max_fee));
     }
-    limits.budget.check(intent.fee_cap, limits.total)?;
+    limits.budget.check(intent.max_fee, limits.total)?;
     freeze::check(state, intent)?;
     state.key(holding.key).active()?;
     check_spent(holding, requested)?;
@@ -199,7 +206,7 @@ fn gas_for(
 }
 
 /// Allows gas only where a token waits to be swept, once for each credited deposit. Gas and fee
-/// together stay within the cap and the budget, so that whoever steals the server can't spread much.
+/// together stay within the max fee and the budget, so that whoever steals the server can't spread much.
 fn check_gas(
     state: &State,
     holding: &ActiveWallet,
@@ -215,23 +222,23 @@ fn check_gas(
     if !holding.funds.balance()?.at(address).assets.iter().any(waits_for_gas) {
         return refuse("no deposited token waits for gas at this address");
     }
-    let cost = intent.amount.checked_add(intent.fee_cap).filter(|cost| *cost <= limits.cap);
+    let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
     match cost.filter(|_| intent.asset.is_native() && !intent.includes_fee) {
         Some(cost) => limits.budget.check(cost, limits.total),
-        None => refuse(format!("gas and its fee together may cost at most {}", limits.cap)),
+        None => refuse(format!("gas and its fee together may cost at most {}", limits.max_fee)),
     }
 }
 
-/// Checks that a move is worth its fee. Of native coins, at least 20 times the fee cap must arrive.
+/// Checks that a move is worth its fee. Of native coins, at least 20 times the max fee must arrive.
 /// For a token, the policy names the least amount, and the fee is paid in native coins.
 fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let Intent { asset, amount, includes_fee, fee_cap, .. } = *intent;
+    let Intent { asset, amount, includes_fee, max_fee, .. } = *intent;
     if asset.is_native() {
-        if includes_fee && fee_cap <= max_move_cost(amount) {
+        if includes_fee && max_fee <= max_move_cost(amount) {
             return Ok(());
         }
         return refuse(format!(
-            "{amount} is too little for a fee cap of {fee_cap}, which must come out of the amount: \
+            "{amount} is too little for a max fee of {max_fee}, which must come out of the amount: \
              20 times as much must arrive"
         ));
     }
@@ -290,12 +297,12 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
         own_node::check_peer(state, intent)?;
     }
     let upkeep = upkeep(state, intent.network())?;
-    if upkeep.account == intent.account && intent.fee_cap <= upkeep.cap {
+    if upkeep.account == intent.account && intent.max_fee <= upkeep.max_fee {
         return Ok(());
     }
     refuse(format!(
         "the policy in force lets account {} pay at most {} for a move",
-        upkeep.account, upkeep.cap
+        upkeep.account, upkeep.max_fee
     ))
 }
 

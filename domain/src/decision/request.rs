@@ -77,11 +77,11 @@ pub(super) fn record_request(
     check_paying_wallet(state, &governance.policy, intent)?;
     check_payment_request(state, intent, now)?;
     own_node::check_payment(state, intent)?;
-    if intent.fee_cap.is_zero() {
-        return ErrorCode::FeeCap.refuse("the fee cap is 0, but every network takes a fee");
+    if intent.max_fee.is_zero() {
+        return ErrorCode::MaxFee.refuse("the max fee is 0, but every network takes a fee");
     }
     // Something must arrive even if the network takes the highest fee.
-    intent.amount_after_fee(intent.fee_cap)?;
+    intent.amount_after_fee(intent.max_fee)?;
     let judged = JudgedRequest { intent, refills, maker, client, at: now, priced: None };
     let decided = evaluate(state, &governance.policy, &judged, None)?;
     let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();

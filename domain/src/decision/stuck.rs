@@ -1,6 +1,6 @@
 //! Remedies for transfers that their chain doesn't take (decision 0025). A cancellation spends the
 //! same UTXOs or account nonce as the payment and returns everything to the wallet, so at most one
-//! of the two takes effect. A child pays for its parent. A quorum can raise the fee cap. Some
+//! of the two takes effect. A child pays for its parent. A quorum can raise the max fee. Some
 //! transfers end because their transactions expired, or because others spent what they need.
 
 use super::{
@@ -46,18 +46,18 @@ pub(super) fn authorise_return(
         return ErrorCode::AttemptState.refuse(reason);
     }
     let attempts = transfer.attempts();
-    let cancellation_cap =
-        attempts.map_or(intent.fee_cap, |attempts| cancellation_cap(state, attempts));
-    state.decide_transfer(id, transfer::Command::Return { returned, cancellation_cap })
+    let max_cancellation_fee =
+        attempts.map_or(intent.max_fee, |attempts| max_cancellation_fee(state, attempts));
+    state.decide_transfer(id, transfer::Command::Return { returned, max_cancellation_fee })
 }
 
 /// Returns the most that a cancellation may cost. If a quorum has abandoned the payment, this can
-/// be more than the approved fee cap. Otherwise a payment that has become too cheap to confirm
+/// be more than the approved max fee. Otherwise a payment that has become too cheap to confirm
 /// would block the nonces after its own.
-pub fn cancellation_cap(state: &State, attempts: &Attempts) -> Amount {
+pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     let intent = &attempts.request.intent;
     let governance = state.governance.in_force().ok().filter(|_| attempts.is_abandoned());
-    governance.map_or(intent.fee_cap, |governance| governance.policy.cancellation_cap(intent))
+    governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
 }
 
 /// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.

@@ -31,7 +31,7 @@ fn intent() -> Intent {
         reference: None,
         fees_from: AccountId(Uuid::from_u128(2)),
         amount: Amount::new(5),
-        fee_cap: Amount::new(1),
+        max_fee: Amount::new(1),
     }
 }
 

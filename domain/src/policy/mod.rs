@@ -75,7 +75,7 @@ pub struct Policy {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settled_after: BTreeMap<Network, u32>,
     /// The most that a cancellation may cost if a quorum approved it, in base units of the native
-    /// asset. The institution pays what is above the payment's fee cap.
+    /// asset. The institution pays what is above the payment's max fee.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cancellation_fees: BTreeMap<Network, Amount>,
     /// A token is never removed, because earlier entries are about it.
@@ -108,7 +108,7 @@ pub struct Upkeep {
     pub account: AccountId,
     /// The most that one move may cost, in base units of the native asset. Gas that is sent to an
     /// address counts, because the move out of that address uses it.
-    pub cap: Amount,
+    pub max_fee: Amount,
     /// The most that all moves of a day (UTC) may cost together.
     pub per_day: Amount,
     /// The institution's own node, on networks where wallets are with one.
@@ -155,9 +155,9 @@ impl Policy {
     }
 
     /// Returns the most that a cancellation may cost if a quorum has abandoned the payment.
-    pub fn cancellation_cap(&self, intent: &Intent) -> Amount {
+    pub fn max_cancellation_fee(&self, intent: &Intent) -> Amount {
         let configured = self.cancellation_fees.get(&intent.network()).copied();
-        configured.unwrap_or_default().max(intent.fee_cap)
+        configured.unwrap_or_default().max(intent.max_fee)
     }
 
     /// Returns what the allowlist has for an address: the address itself, or `any`.

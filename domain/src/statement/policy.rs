@@ -263,7 +263,7 @@ impl PolicyParts {
         tokens: &Tokens,
         upkeep: &BTreeMap<Network, Upkeep>,
     ) {
-        for (network, Upkeep { account, cap, per_day, node }) in upkeep {
+        for (network, Upkeep { account, max_fee, per_day, node }) in upkeep {
             let claim = accounts.get(account).and_then(|account| account.active().ok());
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
@@ -271,10 +271,10 @@ impl PolicyParts {
                  for each move inside a wallet, {} a day",
                 account,
                 claim.map(|claim| phrase!(" of client {}", claim.client)),
-                amount(*cap),
+                amount(*max_fee),
                 amount(*per_day)
             );
-            self.add(phrase!("upkeep of {}", network), sentence, &(account, cap, per_day));
+            self.add(phrase!("upkeep of {}", network), sentence, &(account, max_fee, per_day));
             if let Some(OwnNode { funding, peers }) = node {
                 let peers = Phrase::join(", ", peers);
                 let sentence =

@@ -108,7 +108,7 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
         if let Subject::Transfer(transfer) = &listed.opened.subject {
             let intent = &transfer.intent;
             add(&mut paid, intent.asset, intent.amount);
-            add(&mut fees, intent.network().native_asset(), intent.fee_cap);
+            add(&mut fees, intent.network().native_asset(), intent.max_fee);
         } else if let Subject::Book(booking) = &listed.opened.subject {
             for (asset, amount) in booking.moved(state) {
                 add(&mut booked, asset, amount);

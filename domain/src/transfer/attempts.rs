@@ -7,7 +7,7 @@
 
 use super::{
     Abandoned, AttemptAuthorised, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
-    Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
+    Confirmed, Failed, Lapsed, MaxFeeRaised, PartiallySigned, ReturnAuthorised, ReturnPurpose,
     SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
@@ -169,11 +169,11 @@ impl Attempts {
         use Command as C;
         match (state, command) {
             (_, C::Authorise(attempt)) => self.add_payment(attempt),
-            (_, C::Return { returned, cancellation_cap }) => {
-                self.add_return(returned, cancellation_cap)
+            (_, C::Return { returned, max_cancellation_fee }) => {
+                self.add_return(returned, max_cancellation_fee)
             }
             (_, C::ApproveAbandonment(approved)) => Ok(vec![approved.into()]),
-            (_, C::RaiseFeeCap(raised)) => {
+            (_, C::RaiseMaxFee(raised)) => {
                 self.check_payable()?;
                 raise(&self.request, raised)
             }
@@ -243,8 +243,8 @@ impl Attempts {
     /// A replacement must cost more than the signed transactions, or nodes would not relay it (BIP
     /// 125, rule 3). On networks with accounts, nodes compare gas prices instead, and a
     /// cancellation needs less gas than a payment to a contract.
-    fn check_replacement(&self, fee: Amount, cap: Amount) -> Result<(), Refusal> {
-        check_cap(fee, cap)?;
+    fn check_replacement(&self, fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
+        check_max_fee(fee, max_fee)?;
         let network = self.request.intent.network();
         // Where UTXOs can have tokens, nodes replace no transaction, whatever the next one costs.
         let compares_fees = network.funds().has_utxos() && !network.has_tokens();
@@ -268,14 +268,14 @@ impl Attempts {
             return ErrorCode::TransferState.refuse(reason);
         }
         self.check_payable()?;
-        self.check_replacement(next.fee, self.request.intent.fee_cap)?;
+        self.check_replacement(next.fee, self.request.intent.max_fee)?;
         Ok(vec![next.into()])
     }
 
     fn add_return(
         &self,
         returned: ReturnAuthorised,
-        cancellation_cap: Amount,
+        max_cancellation_fee: Amount,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if returned.attempt == self.current && Some(returned.returns) == self.returns {
             return Ok(Vec::new());
@@ -284,7 +284,7 @@ impl Attempts {
         let fee = returned.attempt.fee;
         match returned.returns {
             ReturnPurpose::Cancellation if self.is_abandoned() || self.can_be_cancelled() => {
-                self.check_replacement(fee, cancellation_cap)?;
+                self.check_replacement(fee, max_cancellation_fee)?;
             }
             ReturnPurpose::Cancellation => {
                 let reason = "the payment is signed: only a quorum can approve its cancellation";
@@ -358,7 +358,7 @@ impl Attempts {
         let max_cost = self.request.intent.network().highest_cost(authorised_fee);
         if confirmed.fee > max_cost {
             let reason = format!("the payment's transactions can cost at most {max_cost}");
-            return ErrorCode::FeeCap.refuse(reason);
+            return ErrorCode::MaxFee.refuse(reason);
         }
         Ok(vec![confirmed.into()])
     }
@@ -377,7 +377,7 @@ impl Attempts {
         check_transaction(signed, &abandoned.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorised.fee);
         if abandoned.fee > max_cost {
-            return ErrorCode::FeeCap
+            return ErrorCode::MaxFee
                 .refuse(format!("the cancellation can cost at most {max_cost}"));
         }
         Ok(vec![abandoned.into()])
@@ -400,32 +400,32 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), 
 }
 
 pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Refusal> {
-    check_cap(fee, request.intent.fee_cap)
+    check_max_fee(fee, request.intent.max_fee)
 }
 
-/// The chain can take more than the cap only if no transaction can limit it. The institution bears
+/// The chain can take more than the max fee only if no transaction can limit it. The institution bears
 /// the excess.
 fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
-    check_cap(cost, request.intent.network().highest_cost(request.intent.fee_cap))
+    check_max_fee(cost, request.intent.network().highest_cost(request.intent.max_fee))
 }
 
-fn check_cap(fee: Amount, cap: Amount) -> Result<(), Refusal> {
-    if fee > cap {
-        return ErrorCode::FeeCap.refuse(format!("fee {fee} is above the cap {cap}"));
+fn check_max_fee(fee: Amount, max_fee: Amount) -> Result<(), Refusal> {
+    if fee > max_fee {
+        return ErrorCode::MaxFee.refuse(format!("fee {fee} is above the max fee {max_fee}"));
     }
     Ok(())
 }
 
 pub(super) fn raise(
     request: &TransferRequest,
-    raised: FeeCapRaised,
+    raised: MaxFeeRaised,
 ) -> Result<Vec<TransferEvent>, Refusal> {
-    if raised.fee_cap <= request.intent.fee_cap {
+    if raised.max_fee <= request.intent.max_fee {
         let reason =
-            format!("the fee cap is already {}: name a higher one", request.intent.fee_cap);
-        return ErrorCode::FeeCap.refuse(reason);
+            format!("the max fee is already {}: name a higher one", request.intent.max_fee);
+        return ErrorCode::MaxFee.refuse(reason);
     }
-    request.intent.amount_after_fee(raised.fee_cap)?;
+    request.intent.amount_after_fee(raised.max_fee)?;
     Ok(vec![raised.into()])
 }
 

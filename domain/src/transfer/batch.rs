@@ -76,17 +76,17 @@ impl Refusal {
     }
 }
 
-/// Splits a fee among members with these fee caps, and returns their shares in the same order. Shares are equal, except
-/// that none is above its cap: the others pay more then. Units that can't be divided go to the lowest caps, and among
+/// Splits a fee among members with these max fees, and returns their shares in the same order. Shares are equal, except
+/// that none is above its max fee: the others pay more then. Units that can't be divided go to the lowest max fees, and among
 /// equal ones to the first members.
 ///
-/// Only a cancellation can cost more than all caps. The last share contains the excess, which the institution bears.
-pub(crate) fn fee_shares(fee: Amount, caps: &[Amount]) -> Vec<Amount> {
-    let mut shares = caps.to_vec();
+/// Only a cancellation can cost more than all max fees. The last share contains the excess, which the institution bears.
+pub(crate) fn fee_shares(fee: Amount, max_fees: &[Amount]) -> Vec<Amount> {
+    let mut shares = max_fees.to_vec();
     let mut lowest_first: Vec<&mut Amount> = shares.iter_mut().collect();
     lowest_first.sort();
     let mut rest = fee;
-    let count = u128::try_from(caps.len()).unwrap_or(u128::MAX);
+    let count = u128::try_from(max_fees.len()).unwrap_or(u128::MAX);
     for (share, payers) in lowest_first.into_iter().zip((1..=count).rev()) {
         let equal = Amount::new(rest.units().div_ceil(payers));
         *share = if payers == 1 { rest } else { equal.min(*share) };

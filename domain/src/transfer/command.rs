@@ -2,7 +2,7 @@
 
 use super::{
     Abandoned, AbandonmentApproved, Abstention, AttemptAuthorised, AttemptFound, AttemptRefused,
-    AttemptSigned, Confirmed, FeeCapRaised, Lapsed, MoveRequested, PartiallySigned, Refused,
+    AttemptSigned, Confirmed, Lapsed, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
     Requested, ReturnAuthorised, Stopped,
 };
 use crate::{Amount, PersonId, ProposalId};
@@ -37,10 +37,10 @@ pub enum Command {
     Return {
         returned: ReturnAuthorised,
         /// The most that a cancellation may cost.
-        cancellation_cap: Amount,
+        max_cancellation_fee: Amount,
     },
-    /// Its quorum approved a higher fee cap.
-    RaiseFeeCap(FeeCapRaised),
+    /// Its quorum approved a higher max fee.
+    RaiseMaxFee(MaxFeeRaised),
     /// Its quorum approved a cancellation.
     ApproveAbandonment(AbandonmentApproved),
     /// A cancellation is final.

@@ -39,7 +39,7 @@ events! {
 
     /// The server joins approved transfers, so that one transaction pays them.
     pub struct BatchFormed = "transfer.batch-formed" {
-        /// The amount and the fee cap are the sums of the members'. The accounts are the nil UUID, and the
+        /// The amount and the max fee are the sums of the members'. The accounts are the nil UUID, and the
         /// destination is the wallet's change address.
         pub intent: Intent,
         pub payouts: Vec<BatchPayout>,
@@ -128,11 +128,11 @@ events! {
         pub attempt: AttemptAuthorised,
     }
 
-    /// A quorum approved a higher fee cap.
-    pub struct FeeCapRaised = "transfer.fee-cap-raised" {
+    /// A quorum approved a higher max fee.
+    pub struct MaxFeeRaised = "transfer.max-fee-raised" {
         pub proposal: ProposalId,
         /// In base units of the native asset.
-        pub fee_cap: Amount,
+        pub max_fee: Amount,
     }
 
     /// A quorum approved that the payment is cancelled on its chain.

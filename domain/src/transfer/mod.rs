@@ -219,8 +219,8 @@ impl Transfer {
                 Self::Approved(request)
             }
             (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(ClosedTransfer::Rejected),
-            (Self::Approved(mut request), E::FeeCapRaised(raised)) => {
-                request.intent.fee_cap = raised.fee_cap;
+            (Self::Approved(mut request), E::MaxFeeRaised(raised)) => {
+                request.intent.max_fee = raised.max_fee;
                 Self::Approved(request)
             }
             (Self::Approved(mut request), E::Batched(batched)) => {
@@ -321,7 +321,7 @@ impl Aggregate for Transfer {
             (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
             (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
             (Self::Approved(request), C::Authorise(attempt)) => request.first_attempt(attempt),
-            (Self::Approved(request), C::RaiseFeeCap(raised)) => attempts::raise(request, raised),
+            (Self::Approved(request), C::RaiseMaxFee(raised)) => attempts::raise(request, raised),
             // There was nothing to sign yet, so nobody has to abstain.
             (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {
                 Ok(vec![Failed { reason, abstentions }.into()])
@@ -345,8 +345,8 @@ impl Aggregate for Transfer {
         let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
         // The first events leave the transfer in its state.
         match (self.attempts_mut(), event) {
-            (Some(attempts), E::FeeCapRaised(raised)) => {
-                attempts.request.intent.fee_cap = raised.fee_cap;
+            (Some(attempts), E::MaxFeeRaised(raised)) => {
+                attempts.request.intent.max_fee = raised.max_fee;
             }
             (Some(attempts), E::AbandonmentApproved(approved)) => {
                 attempts.abandoned_by = Some(approved.proposal);

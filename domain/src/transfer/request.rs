@@ -1,4 +1,4 @@
-//! The request of a transfer, and what has become of it since: its approval and its raised fee cap.
+//! The request of a transfer, and what has become of it since: its approval and its raised max fee.
 
 use super::{
     AttemptAuthorised, BatchRole, Cancelled, InternalTransfer, Requested, TransferEvent,
@@ -29,8 +29,8 @@ pub struct TransferRequest {
     pub delay_s: u64,
     /// The time of the entry that approved it.
     pub approved_at: Option<Timestamp>,
-    /// The fee cap that people first approved. The intent's may have been raised since.
-    pub approved_fee_cap: Amount,
+    /// The max fee that people first approved. The intent's may have been raised since.
+    pub approved_max_fee: Amount,
     /// Set for an internal move.
     pub internal: Option<InternalTransfer>,
     #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
@@ -49,7 +49,7 @@ impl TransferRequest {
             priced: None,
             delay_s: 0,
             approved_at: None,
-            approved_fee_cap: intent.fee_cap,
+            approved_max_fee: intent.max_fee,
             internal: None,
             batch_role: BatchRole::Alone,
             intent,
@@ -68,15 +68,15 @@ impl TransferRequest {
             priced: requested.decision.priced.clone(),
             delay_s: requested.decision.delay_s,
             approved_at: None,
-            approved_fee_cap: requested.intent.fee_cap,
+            approved_max_fee: requested.intent.max_fee,
             internal: requested.refills.map(InternalTransfer::refill),
             batch_role: BatchRole::Alone,
         }
     }
 
-    /// What people approved: the intent with its first fee cap.
+    /// What people approved: the intent with its first max fee.
     pub fn approved(&self) -> Intent {
-        Intent { fee_cap: self.approved_fee_cap, ..self.intent.clone() }
+        Intent { max_fee: self.approved_max_fee, ..self.intent.clone() }
     }
 
     /// When its time lock ends. `None` until it is approved.

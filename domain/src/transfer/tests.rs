@@ -28,7 +28,7 @@ fn intent() -> Intent {
         to_contract: false,
         reference: None,
         fees_from: AccountId(Uuid::from_u128(4)),
-        fee_cap: Amount::new(10),
+        max_fee: Amount::new(10),
     }
 }
 
@@ -151,13 +151,13 @@ fn every_step_waits_for_the_one_before() {
 }
 
 #[test]
-fn attempts_count_from_1_and_cost_no_more_than_the_fee_cap() {
+fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
     let authorise = |n, fee| Command::Authorise(attempt(n, fee));
     given::<Transfer>(life(2)).when(authorise(2, 5)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(2)).when(authorise(1, 11)).then_refused(ErrorCode::FeeCap);
+    given::<Transfer>(life(2)).when(authorise(1, 11)).then_refused(ErrorCode::MaxFee);
     given::<Transfer>(life(3)).when(authorise(1, 5)).then_nothing();
     given::<Transfer>(life(3)).when(authorise(1, 6)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(3)).when(authorise(2, 11)).then_refused(ErrorCode::FeeCap);
+    given::<Transfer>(life(3)).when(authorise(2, 11)).then_refused(ErrorCode::MaxFee);
     given::<Transfer>(life(3)).when(authorise(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
         // What replaces a signed attempt costs more.
@@ -189,12 +189,12 @@ fn a_confirmed_payment_has_the_approved_amount_and_fee() {
         given::<Transfer>(life(steps))
             .when(confirm(1, 99, 5))
             .then_refused(ErrorCode::AmountInvalid);
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::FeeCap);
+        given::<Transfer>(life(steps)).when(confirm(1, 100, 11)).then_refused(ErrorCode::MaxFee);
         given::<Transfer>(life(steps))
             .when(confirm(2, 100, 5))
             .then_refused(ErrorCode::AttemptState);
-        // Below the transfer's fee cap, but more than the attempt may cost.
-        given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::FeeCap);
+        // Below the transfer's max fee, but more than the attempt may cost.
+        given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::MaxFee);
         given::<Transfer>(life(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
     }
 }
@@ -213,7 +213,7 @@ fn a_transfer_fails_before_its_signature_or_on_its_chain() {
     for steps in [4, 5] {
         given::<Transfer>(life(steps)).when(fail()).then_refused(ErrorCode::TransferState);
         given::<Transfer>(life(steps)).when(on_chain(2, 1)).then_refused(ErrorCode::AttemptState);
-        given::<Transfer>(life(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::FeeCap);
+        given::<Transfer>(life(steps)).when(on_chain(1, 11)).then_refused(ErrorCode::MaxFee);
         given::<Transfer>(life(steps)).when(on_chain(1, 10)).then([failed()]);
     }
     given::<Transfer>(life(1)).when(fail()).then_refused(ErrorCode::TransferState);
@@ -247,8 +247,8 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
         Ok(vec![confirmed(1, 100, 5).into()])
     );
     // Its approvals are used up, so nobody signs another payment.
-    let raised = FeeCapRaised { proposal: PROPOSAL, fee_cap: Amount::new(20) };
-    for command in [Command::Authorise(attempt(2, 6)), Command::RaiseFeeCap(raised)] {
+    let raised = MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(20) };
+    for command in [Command::Authorise(attempt(2, 6)), Command::RaiseMaxFee(raised)] {
         assert_eq!(
             again.decide(command).map_err(|refusal| refusal.rule),
             Err(ErrorCode::TransferState)

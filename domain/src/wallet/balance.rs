@@ -78,7 +78,7 @@ pub struct Reservation {
     /// Whether the wallet's own address pays the network, and `from` only the amount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_pays_fee: bool,
-    /// Payment and fee cap, by asset.
+    /// Payment and max fee, by asset.
     pub sums: AssetAmounts,
 }
 
@@ -313,7 +313,7 @@ impl Balance {
             let free = self.at(wanted.payer(*asset)).balance_in(*asset).free();
             if *sum > free {
                 let reason =
-                    format!("payment and fee cap need {sum} of {asset}, but only {free} is free");
+                    format!("payment and max fee need {sum} of {asset}, but only {free} is free");
                 return ErrorCode::WalletFunds.refuse(reason);
             }
         }

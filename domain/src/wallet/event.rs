@@ -85,14 +85,14 @@ events! {
         /// Whether the wallet's own address pays the network, and `from` only the amount.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub own_pays_fee: bool,
-        /// Payment and fee cap, by asset.
+        /// Payment and max fee, by asset.
         pub sums: AssetAmounts,
     }
 
-    /// More of the balance is reserved, because the transfer's fee cap was raised.
+    /// More of the balance is reserved, because the transfer's max fee was raised.
     pub struct ReservationRaised = "wallet.reservation-raised" {
         pub transfer: TransferId,
-        /// The new totals: payment and raised fee cap, by asset.
+        /// The new totals: payment and raised max fee, by asset.
         pub sums: AssetAmounts,
     }
 
@@ -219,7 +219,7 @@ pub struct Rotation {
     /// The account that pays the network's fees. It belongs to the institution, never to a client.
     pub fees_from: AccountId,
     /// The highest fee of one sweep, in base units of the native asset.
-    pub fee_cap: Amount,
+    pub max_fee: Amount,
     /// The highest cost of all sweeps together, in base units of the native asset.
     pub fee_total: Amount,
 }

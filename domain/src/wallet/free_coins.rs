@@ -219,7 +219,7 @@ mod tests {
 
     fn payment(units: u128) -> TransferRequest {
         let id = Uuid::from_u128(1);
-        let fee_cap = Amount::new(10);
+        let max_fee = Amount::new(10);
         let intent = Intent {
             transfer: TransferId(id),
             account: AccountId(id),
@@ -234,7 +234,7 @@ mod tests {
             to_contract: false,
             reference: None,
             fees_from: AccountId(id),
-            fee_cap,
+            max_fee,
         };
         TransferRequest {
             intent,
@@ -246,7 +246,7 @@ mod tests {
             priced: None,
             delay_s: 0,
             approved_at: None,
-            approved_fee_cap: fee_cap,
+            approved_max_fee: max_fee,
             internal: None,
             batch_role: crate::transfer::BatchRole::Alone,
         }

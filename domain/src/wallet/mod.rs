@@ -147,11 +147,11 @@ impl ActiveWallet {
 
     /// What sweeps leave behind of an asset in a rotated wallet. People can move it with an
     /// ordinary transfer. `None` while a UTXO or an address has enough for a sweep: for native
-    /// coins, if a sweep at the approved fee cap is worth it, and for tokens, if the policy says
+    /// coins, if a sweep at the approved max fee is worth it, and for tokens, if the policy says
     /// so.
     pub fn left_behind(&self, asset: Asset, tokens: &Tokens) -> Option<Amount> {
-        let fee_cap = self.rotation.as_ref()?.rotation.fee_cap;
-        let is_worth_it = |amount: Amount| max_move_cost(amount) >= fee_cap;
+        let max_fee = self.rotation.as_ref()?.rotation.max_fee;
+        let is_worth_it = |amount: Amount| max_move_cost(amount) >= max_fee;
         let is_swept = |amount: Amount| match tokens.get(asset) {
             Some(token) => token.is_swept(amount),
             None => is_worth_it(amount),

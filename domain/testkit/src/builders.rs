@@ -120,7 +120,7 @@ pub fn withdrawal_intent(
         to_contract: false,
         reference: None,
         fees_from: account,
-        fee_cap: Amount::new(max_fee),
+        max_fee: Amount::new(max_fee),
     }
 }
 

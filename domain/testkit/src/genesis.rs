@@ -14,7 +14,7 @@ use strongroom_domain::{
         SignerConnectivity, WitnessAlgorithm, Witnessing,
     },
     policy::{
-        Approvals, Destination, FeeCap, Measure, Policy, PolicyRule, Requirement, RuleEffect,
+        Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement, RuleEffect,
         Scope, Step, Tiers,
     },
     statement,
@@ -47,7 +47,7 @@ pub fn policy_for(
     ];
     let mut confirmations = BTreeMap::new();
     for (number, (asset, max)) in max_fees.into_iter().enumerate() {
-        rules.push(rule(&format!("fee-{number}"), FeeCap { asset, max: Amount::new(max) }));
+        rules.push(rule(&format!("fee-{number}"), MaxFee { asset, max: Amount::new(max) }));
         confirmations.insert(asset.network(), 1);
     }
     Policy { destinations, rules, confirmations, ..policy() }
@@ -61,7 +61,7 @@ pub fn policy() -> Policy {
             steps: vec![Step { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
         })
     };
-    let fee = |asset| RuleEffect::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
+    let fee = |asset| RuleEffect::MaxFee(MaxFee { asset, max: Amount::new(10_000) });
     Policy {
         version: 1,
         destinations: vec![

@@ -10,7 +10,7 @@ use strongroom_domain::{
     governance::{GovernanceConfig, Role},
     key::Halted,
     policy::{
-        Allowlist, Approvals, Delay, FeeCap, Policy, PolicyRule, PriceSource, RuleEffect, Scope,
+        Allowlist, Approvals, Delay, MaxFee, Policy, PolicyRule, PriceSource, RuleEffect, Scope,
         Threshold,
     },
     price::{Quote, Quoted},
@@ -32,7 +32,7 @@ pub fn price_key() -> SigningKey {
 
 pub fn policy_with_delays() -> Policy {
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(WAITS_ABOVE) });
-    let fee = |asset| RuleEffect::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
+    let fee = |asset| RuleEffect::MaxFee(MaxFee { asset, max: Amount::new(10_000) });
     Policy {
         rules: vec![
             rule("permitted", RuleEffect::Permit),

@@ -10,7 +10,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     governance::{GovernanceConfig, LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
-    policy::{Approvals, FeeCap, Policy, RuleEffect},
+    policy::{Approvals, MaxFee, Policy, RuleEffect},
     wallet::Tier,
 };
 
@@ -87,7 +87,7 @@ impl TestLedger {
             rules: vec![
                 rule("permitted", RuleEffect::Permit),
                 rule("two-agree", Approvals { require: quorum(2, "board") }),
-                rule("fee", FeeCap { asset, max: Amount::new(10_000) }),
+                rule("fee", MaxFee { asset, max: Amount::new(10_000) }),
             ],
             confirmations: [(network, 1)].into(),
             ..policy()

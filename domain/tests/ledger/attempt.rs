@@ -73,7 +73,7 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     let mut other = attempt;
     other.fee = Amount::new(1_001);
     ledger
-        .refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::FeeCap);
+        .refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::MaxFee);
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn only_the_approved_payment_can_confirm() {
         unreachable!()
     };
     confirmed.fee = Amount::new(1_001);
-    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::FeeCap);
+    ledger.refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::MaxFee);
 }
 
 /// These are the signers that any of its attempts named.

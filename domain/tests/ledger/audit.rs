@@ -64,7 +64,7 @@ fn change_comes_from_the_transfers_own_transaction() {
 }
 
 #[test]
-fn a_transfer_that_failed_on_its_chain_keeps_to_its_fee_cap() {
+fn a_transfer_that_failed_on_its_chain_keeps_to_its_max_fee() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 500_000);
     ledger.execute(signed(1, 1)).unwrap();
@@ -72,7 +72,7 @@ fn a_transfer_that_failed_on_its_chain_keeps_to_its_fee_cap() {
     if let Command::FailTransferOnChain { fee, .. } = &mut failed {
         *fee = Amount::new(1_001);
     }
-    ledger.refused(failed, ErrorCode::FeeCap);
+    ledger.refused(failed, ErrorCode::MaxFee);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
 }
 

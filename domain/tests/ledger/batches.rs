@@ -14,7 +14,7 @@ use strongroom_domain::{
     missing_observers,
     observation::ChainFact,
     policy::Destination,
-    proposal::{Abandon, ForeignTransaction, RaiseFeeCap, Subject},
+    proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{AttemptAuthorised, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
     wallet::OutPoint,
 };
@@ -53,11 +53,11 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     ledger.approve(proposal, &[ANN, BEN]);
 }
 
-/// Approves a transfer for each fee cap. The first one pays [`OTHER_PAYEE`].
-fn approved(caps: &[u128]) -> TestLedger {
+/// Approves a transfer for each max fee. The first one pays [`OTHER_PAYEE`].
+fn approved(max_fees: &[u128]) -> TestLedger {
     let mut ledger = with_two_destinations();
-    for (n, cap) in (1..).zip(caps) {
-        let usual = Intent { fee_cap: Amount::new(*cap), ..intent(n, LTC_WALLET, 1_000) };
+    for (n, max_fee) in (1..).zip(max_fees) {
+        let usual = Intent { max_fee: Amount::new(*max_fee), ..intent(n, LTC_WALLET, 1_000) };
         let destination = if n == 1 { address(OTHER_PAYEE) } else { usual.destination.clone() };
         approve(&mut ledger, n, Intent { destination, ..usual });
     }
@@ -81,7 +81,7 @@ fn batch(members: &[u8], fee: u128) -> Command {
     batch_spending(BATCH, members, fee, utxo(1))
 }
 
-/// Three members with a cap of 1 000, in a batch whose first attempt costs 500.
+/// Three members with a max fee of 1 000, in a batch whose first attempt costs 500.
 fn signing() -> TestLedger {
     let mut ledger = approved(&[1_000; 3]);
     ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
@@ -179,10 +179,10 @@ fn a_member_has_the_story_of_a_single_payment() {
 }
 
 #[test]
-fn nobody_pays_more_than_their_fee_cap() {
+fn nobody_pays_more_than_their_max_fee() {
     for (fee, shares) in [(3, [1, 1, 1]), (901, [400, 100, 401]), (1_600, [1_000, 100, 500])] {
         let mut ledger = approved(&[1_000, 100, 500]);
-        ledger.refused(batch(&[1, 2, 3], 1_601), ErrorCode::FeeCap);
+        ledger.refused(batch(&[1, 2, 3], 1_601), ErrorCode::MaxFee);
         for step in [batch(&[1, 2, 3], fee), sign(BATCH, 1), confirm_batch(1, 3_000, fee)] {
             ledger.execute(step).unwrap();
         }
@@ -323,11 +323,11 @@ fn a_hidden_attempt_on_the_chain_pays_all_members() {
 }
 
 #[test]
-fn a_members_raised_cap_lets_the_batch_cost_more() {
+fn a_members_raised_max_fee_lets_the_batch_cost_more() {
     let mut ledger = signing();
     ledger.execute(sign(BATCH, 1)).unwrap();
-    ledger.refused(pay(&ledger, BATCH, 2, 3_001), ErrorCode::FeeCap);
-    let raise = |n| RaiseFeeCap { transfer: transfer(n), fee_cap: Amount::new(4_000) };
+    ledger.refused(pay(&ledger, BATCH, 2, 3_001), ErrorCode::MaxFee);
+    let raise = |n| RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(4_000) };
     assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
     agree(&mut ledger, raise(2).into());
     ledger.execute(pay(&ledger, BATCH, 2, 5_000)).unwrap();

@@ -1,7 +1,7 @@
 //! What an account may pay once the server says that a cancellation is final. Signers can't see whether
 //! the payment took effect instead, and would then pay twice. So the account's next payments must
 //! spend the cancellation's output, which exists only if the cancellation took effect. This ends once
-//! they have paid as much as was cancelled, or all but a remainder up to the approved fee cap.
+//! they have paid as much as was cancelled, or all but a remainder up to the approved max fee.
 
 use crate::{
     bookings,
@@ -70,7 +70,7 @@ fn payments_spend_what_a_cancellation_left() {
         pay_from(&mut ledger, n, left);
         left = transaction_id(n, 1);
     }
-    // 500 are left to pay. That isn't more than the fee cap of 1 000, so any money will do now.
+    // 500 are left to pay. That isn't more than the max fee of 1 000, so any money will do now.
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 4, other_deposit());
 }

@@ -66,11 +66,11 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
         }
-        let cap = Amount::new(1_000);
+        let max_fee = Amount::new(1_000);
         let per_day = Amount::new(5_000);
         policy
             .upkeep
-            .insert(LTC.network(), Upkeep { account: LTC_ACCOUNT, cap, per_day, node: None });
+            .insert(LTC.network(), Upkeep { account: LTC_ACCOUNT, max_fee, per_day, node: None });
     });
     ledger
 }
@@ -229,7 +229,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
         refill(&ledger, 2, &|intent| intent.destination = address("rltc1qexchange")),
         refill(&ledger, 2, &|intent| intent.destination = ltc_address()),
         refill(&ledger, 2, &|intent| intent.wallet = LTC_WALLET),
-        refill(&ledger, 2, &|intent| intent.fee_cap = Amount::new(1_001)),
+        refill(&ledger, 2, &|intent| intent.max_fee = Amount::new(1_001)),
     ] {
         ledger.refused(wrong, ErrorCode::InternalMove);
     }

@@ -25,7 +25,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
-        Approvals, Destination, FeeCap, LimitPer, OwnNode, PolicyRule, RuleEffect, Scope, Upkeep,
+        Approvals, Destination, LimitPer, MaxFee, OwnNode, PolicyRule, RuleEffect, Scope, Upkeep,
         Velocity, VelocityLimit, WalletCeiling,
     },
     proposal::{CreditDifference, Subject},
@@ -136,7 +136,7 @@ fn rule_the_node(ledger: &mut TestLedger) {
             (
                 "fee-btc",
                 everything(),
-                RuleEffect::FeeCap(FeeCap { asset: BTC, max: Amount::new(10_000) }),
+                RuleEffect::MaxFee(MaxFee { asset: BTC, max: Amount::new(10_000) }),
             ),
             (
                 "node-ceiling",
@@ -156,9 +156,11 @@ fn rule_the_node(ledger: &mut TestLedger) {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
         }
         let node = OwnNode { funding: address(FUNDING), peers: [address(PEER)].into() };
-        let cap = Amount::new(1_000);
+        let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
-        policy.upkeep.insert(LIGHTNING, Upkeep { account: HOUSE, cap, per_day, node: Some(node) });
+        policy
+            .upkeep
+            .insert(LIGHTNING, Upkeep { account: HOUSE, max_fee, per_day, node: Some(node) });
     });
 }
 
@@ -445,9 +447,9 @@ fn the_nodes_own_address_belongs_to_the_institution() {
 #[test]
 fn a_node_is_emptied_by_returning_its_money() {
     let mut ledger = refilled();
-    let [fee_cap, fee_total] = [1_000, 2_000].map(Amount::new);
+    let [max_fee, fee_total] = [1_000, 2_000].map(Amount::new);
     let rotation =
-        Rotation { wallet: NODE, successor: VAULT, fees_from: HOUSE, fee_cap, fee_total };
+        Rotation { wallet: NODE, successor: VAULT, fees_from: HOUSE, max_fee, fee_total };
     let rotate = propose(&ledger, 1, Subject::Rotate(rotation));
     ledger.refused(rotate, ErrorCode::RotationInvalid);
 }

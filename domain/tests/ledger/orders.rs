@@ -269,7 +269,7 @@ fn on_abort(person: PersonId) -> Command {
     Command::CancelTransfer { transfer: transfer(1), person }
 }
 
-/// It may wait because its fee cap is too low.
+/// It may wait because its max fee is too low.
 #[test]
 fn only_its_maker_calls_off_an_approved_payment() {
     let mut ledger = TestLedger::funded();

@@ -29,7 +29,7 @@ fn with_intent(
 }
 
 #[test]
-fn the_institution_pays_what_optimism_takes_above_the_fee_cap() {
+fn the_institution_pays_what_optimism_takes_above_the_max_fee() {
     for (mut end, left) in [(confirm(1, 1, 5_000, None), 594_000), (fail_on_chain(1, 1), 599_000)] {
         let mut ledger = TestLedger::on(Network::OPTIMISM);
         ledger.start_signing(1, ETH_WALLET, 5_000);
@@ -37,7 +37,7 @@ fn the_institution_pays_what_optimism_takes_above_the_fee_cap() {
         if let Command::ConfirmTransfer { confirmed: Confirmed { fee, .. }, .. }
         | Command::FailTransferOnChain { fee, .. } = &mut end
         {
-            // The cap is 1 000.
+            // The max fee is 1 000.
             *fee = Amount::new(1_200);
         }
         ledger.execute(end).unwrap();
@@ -82,7 +82,7 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
             with_intent(&ledger, 2, |intent| intent.amount = Amount::new(10_000_001)),
             ErrorCode::AmountTier,
         ),
-        (with_intent(&ledger, 3, |intent| intent.fee_cap = Amount::new(10_001)), ErrorCode::FeeCap),
+        (with_intent(&ledger, 3, |intent| intent.max_fee = Amount::new(10_001)), ErrorCode::MaxFee),
         // Rules count the whole amount, although less arrives.
         (
             with_intent(&ledger, 4, |intent| {
@@ -171,7 +171,7 @@ fn something_must_arrive_whatever_the_network_takes() {
     };
     let nothing = with_its_fee(1_000);
     let least = with_its_fee(1_001);
-    ledger.refused(nothing, ErrorCode::FeeCap);
+    ledger.refused(nothing, ErrorCode::MaxFee);
     ledger.execute(least).unwrap();
 }
 

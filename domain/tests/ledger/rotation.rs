@@ -38,9 +38,9 @@ fn to_eth() -> Address {
 fn rotation(wallet: WalletId) -> Rotation {
     let (successor, fees_from) =
         if wallet == LTC_WALLET { (NEW_LTC, LTC_ACCOUNT) } else { (NEW_ETH, ETH_ACCOUNT) };
-    let fee_cap = Amount::new(1_000);
+    let max_fee = Amount::new(1_000);
     let fee_total = Amount::new(2_000);
-    Rotation { wallet, successor, fees_from, fee_cap, fee_total }
+    Rotation { wallet, successor, fees_from, max_fee, fee_total }
 }
 
 fn propose(ledger: &TestLedger, n: u128, rotation: Rotation) -> Command {
@@ -115,7 +115,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
         to_contract: false,
         reference: None,
         fees_from: rotation.fees_from,
-        fee_cap: rotation.fee_cap,
+        max_fee: rotation.max_fee,
     };
     let internal = InternalTransfer {
         from: AddressPath::OWN,
@@ -137,10 +137,10 @@ fn spends(ledger: &TestLedger, n: u8) -> Spends {
 }
 
 /// As [`sweep`], for so much of the wallet with a balance.
-fn sweep_of(ledger: &TestLedger, n: u8, amount: u128, fee_cap: u128) -> Command {
+fn sweep_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128) -> Command {
     let mut requested = sweep(ledger, n, ETH_WALLET);
-    (requested.intent.amount, requested.intent.fee_cap) =
-        (Amount::new(amount), Amount::new(fee_cap));
+    (requested.intent.amount, requested.intent.max_fee) =
+        (Amount::new(amount), Amount::new(max_fee));
     Command::RequestMove(requested)
 }
 
@@ -296,8 +296,8 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         intent(&|intent| intent.destination = address("rltc1qother")),
         intent(&|intent| intent.destination = ltc_address()),
         intent(&|intent| intent.account = BYSTANDER),
-        intent(&|intent| intent.fee_cap = Amount::new(1_001)),
-        intent(&|intent| intent.fee_cap = Amount::ZERO),
+        intent(&|intent| intent.max_fee = Amount::new(1_001)),
+        intent(&|intent| intent.max_fee = Amount::ZERO),
         intent(&|intent| intent.includes_fee = false),
         intent(&|intent| intent.amount = Amount::new(intent.amount.units() + 1)),
         intent(&|intent| intent.amount = Amount::new(900)),
@@ -319,8 +319,8 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
 fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
-    for (amount, fee_cap) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        ledger.refused(sweep_of(&ledger, 1, amount, fee_cap), ErrorCode::InternalMove);
+    for (amount, max_fee) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
+        ledger.refused(sweep_of(&ledger, 1, amount, max_fee), ErrorCode::InternalMove);
     }
     ledger.execute(sweep_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
@@ -330,7 +330,7 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
     };
     let attempt = AttemptAuthorised { fee: Amount::new(1_001), ..attempt };
     let bumped = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
-    ledger.refused(bumped, ErrorCode::FeeCap);
+    ledger.refused(bumped, ErrorCode::MaxFee);
 }
 
 #[test]
@@ -338,7 +338,7 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_people_approved() {
     let mut ledger = ready();
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
     rotate(&mut ledger, 1, total(1_900));
-    // A sweep counts with its cap while it is under way, and then with the highest fee that an
+    // A sweep counts with its max fee while it is under way, and then with the highest fee that an
     // attempt was authorised for: 500. What the server says afterwards doesn't count.
     for n in 1..=2 {
         ledger.execute(sweep_of(&ledger, n, 30_000, 1_000)).unwrap();
@@ -416,9 +416,9 @@ fn a_wallet_cannot_get_another_successor() {
     let other = Rotation { successor: OTHER_LTC, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 2, other), ErrorCode::WalletRotated);
     ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), ErrorCode::WalletRotated);
-    let dearer = Rotation { fee_cap: Amount::new(2_000), ..rotation(LTC_WALLET) };
+    let dearer = Rotation { max_fee: Amount::new(2_000), ..rotation(LTC_WALLET) };
     rotate(&mut ledger, 2, dearer);
-    assert_eq!(sweep(&ledger, 1, LTC_WALLET).intent.fee_cap, Amount::new(2_000));
+    assert_eq!(sweep(&ledger, 1, LTC_WALLET).intent.max_fee, Amount::new(2_000));
 }
 
 #[test]
@@ -429,7 +429,7 @@ fn a_successor_is_another_wallet_in_use_on_the_same_network() {
     ledger.refused(propose(&ledger, 1, rotation_to(NEW_ETH)), ErrorCode::RotationInvalid);
     let fees = Rotation { fees_from: ETH_ACCOUNT, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, fees), ErrorCode::RotationInvalid);
-    let free = Rotation { fee_cap: Amount::ZERO, ..rotation(LTC_WALLET) };
+    let free = Rotation { max_fee: Amount::ZERO, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, free), ErrorCode::RotationInvalid);
     let short = Rotation { fee_total: Amount::new(999), ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, short), ErrorCode::RotationInvalid);

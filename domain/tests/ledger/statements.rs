@@ -19,9 +19,9 @@ use strongroom_domain::{
         GovernanceConfig, GovernanceQuorums, PeopleChange, Person, Role, Rollback, ServiceAccount,
     },
     key::{CeremonyPlan, Halted},
-    policy::{Allowlist, Destination, FeeCap, Policy, PolicyRule, RuleEffect, Scope, Visits},
+    policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Visits},
     proposal::{
-        Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseFeeCap, ReleaseKey,
+        Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
     },
     statement::{self, Answer},
@@ -219,8 +219,8 @@ fn the_statements_about_stuck_payments_name_them() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let mut other = ledger.clone();
     let transfer = transfer(1);
-    let raise = RaiseFeeCap { transfer, fee_cap: Amount::new(10_000) }.into();
-    same_text("approve-raise-fee-cap.v1.txt", &asks(&mut ledger, raise));
+    let raise = RaiseMaxFee { transfer, max_fee: Amount::new(10_000) }.into();
+    same_text("approve-raise-max-fee.v1.txt", &asks(&mut ledger, raise));
     let abandon = Abandon { transfer, excluded_by: None }.into();
     same_text("approve-abandon.v1.txt", &asks(&mut other, abandon));
     let mut foreign = TestLedger::with_officers();
@@ -280,7 +280,7 @@ fn no_two_governance_configs_read_alike() {
         &|c| {
             let asset = network.native_asset();
             let max = Amount::new(10_000);
-            c.policy.rules[3].demand = FeeCap { asset, max }.into();
+            c.policy.rules[3].demand = MaxFee { asset, max }.into();
         },
         &|c| c.policy.destinations[0].network = network,
         &|c| c.policy.destinations[0].label = label("other"),

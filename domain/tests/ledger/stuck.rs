@@ -12,7 +12,7 @@ use strongroom_domain::{
     RecordedEntry, Refusal, Spends, WalletId,
     account::LedgerAccount,
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
-    proposal::{Abandon, ForeignTransaction, RaiseFeeCap, Subject},
+    proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
         Abandoned, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
         ReturnAuthorised, ReturnPurpose,
@@ -108,8 +108,8 @@ fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
     Command::Propose { proposal: proposal_id(n), subject, maker: MAKER, expires_at }
 }
 
-fn raise(n: u8, fee_cap: u128) -> Subject {
-    RaiseFeeCap { transfer: transfer(n), fee_cap: Amount::new(fee_cap) }.into()
+fn raise(n: u8, max_fee: u128) -> Subject {
+    RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(max_fee) }.into()
 }
 
 pub(crate) fn abandon(n: u8) -> Subject {
@@ -149,7 +149,7 @@ pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subje
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-/// A payment of 1 000 with a fee cap of 1 000. A node has it, with a fee of 500.
+/// A payment of 1 000 with a max fee of 1 000. A node has it, with a fee of 500.
 fn pay_and_broadcast(ledger: &mut TestLedger, n: u8, wallet: WalletId) {
     ledger.approve_transfer(n, wallet, 1_000);
     ledger.execute(pay(ledger, n, 1, 500)).unwrap();
@@ -186,7 +186,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
         .unwrap();
     ledger.execute(sign(n + 1, 2)).unwrap();
     ledger.execute(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
-    // Its fee cap is raised, but then it is cancelled.
+    // Its max fee is raised, but then it is cancelled.
     pay_and_broadcast(ledger, n + 2, ETH_WALLET);
     propose_and_approve(ledger, n + 2, raise(n + 2, 2_000));
     propose_and_approve(ledger, n + 3, abandon(n + 2));
@@ -287,7 +287,7 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
     let kinds: BTreeSet<_> = events.map(|(_, event)| event.kind()).collect();
     for kind in [
         "transfer.return-authorised",
-        "transfer.fee-cap-raised",
+        "transfer.max-fee-raised",
         "transfer.abandonment-approved",
         "transfer.abandoned",
         "transfer.confirmed",
@@ -330,22 +330,26 @@ fn a_payment_with_a_signed_attempt_never_fails() {
 }
 
 #[test]
-fn only_its_quorum_can_raise_a_payments_fee_cap() {
+fn only_its_quorum_can_raise_a_payments_max_fee() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
-        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::FeeCap);
-        // The cap must be higher than before, and the policy must allow it.
-        ledger.refused(ask(&ledger, n, raise(n, 1_000)), ErrorCode::FeeCap);
-        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), ErrorCode::FeeCap);
+        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
+        // The max fee must be higher than before, and the policy must allow it.
+        ledger.refused(ask(&ledger, n, raise(n, 1_000)), ErrorCode::MaxFee);
+        ledger.refused(ask(&ledger, n, raise(n, 1_000_000)), ErrorCode::MaxFee);
         ledger.execute(ask(&ledger, n, raise(n, 2_000))).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
-        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::FeeCap);
+        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
         assert_eq!(held(&ledger, wallet).1, 2_000);
         ledger.approve(proposal_id(n), &[BEN]);
         assert_eq!(held(&ledger, wallet).1, 3_000);
         ledger.execute(pay(&ledger, n, 2, 1_500)).unwrap();
-        assert_eq!(ledger.authorised(n, 2), Ok(()), "people approved the payment and its new cap");
+        assert_eq!(
+            ledger.authorised(n, 2),
+            Ok(()),
+            "people approved the payment and its new max fee"
+        );
         ledger.execute(sign(n, 2)).unwrap();
         ledger.execute(confirm_attempt(n, 2, None, 1_400, Vec::new())).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 2_400, 0));
@@ -372,7 +376,7 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
         // A child would spend other clients' change.
         let child = authorise_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
         ledger.refused(child, ErrorCode::AttemptState);
-        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::FeeCap);
+        ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
         assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
         ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
@@ -399,7 +403,7 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
 }
 
 #[test]
-fn an_uncovered_higher_fee_cap_is_refused_at_the_last_approval() {
+fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 999_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
@@ -676,21 +680,21 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         policy.cancellation_fees.insert(Network::ETHEREUM_DEV, Amount::new(6_000));
     });
-    // Without a quorum it stays within the approved fee cap.
+    // Without a quorum it stays within the approved max fee.
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     ledger.refused(
         authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
-        ErrorCode::FeeCap,
+        ErrorCode::MaxFee,
     );
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.refused(
         authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
-        ErrorCode::FeeCap,
+        ErrorCode::MaxFee,
     );
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
     let authorised = ledger.audited.authorised(transfer(1), 2, ledger.now).unwrap();
-    assert_eq!(authorised.cancellation_cap(), Amount::new(6_000), "signers accept that too");
+    assert_eq!(authorised.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(cancelled(1, 2, 4_500, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));

@@ -18,7 +18,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
     policy::{Approvals, Policy, PolicyRule, Scope, Upkeep},
-    proposal::RaiseFeeCap,
+    proposal::RaiseMaxFee,
     reconciliation::{DifferenceFound, DifferenceKind},
     statement::Answer,
 };
@@ -54,9 +54,9 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(usdc(), token);
-        let cap = Amount::new(1_000);
+        let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
-        policy.upkeep.insert(ETH.network(), Upkeep { account: GAS, cap, per_day, node: None });
+        policy.upkeep.insert(ETH.network(), Upkeep { account: GAS, max_fee, per_day, node: None });
         policy.rules.push(PolicyRule {
             id: label("two-agree-usdc"),
             scope: Scope { assets: [usdc()].into(), ..Scope::default() },
@@ -279,9 +279,9 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
     let account = ETH_ACCOUNT;
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     let change = |policy: &mut Policy| {
-        let cap = Amount::new(1_000);
+        let max_fee = Amount::new(1_000);
         let per_day = Amount::new(10_000);
-        policy.upkeep.insert(network, Upkeep { account, cap, per_day, node: None });
+        policy.upkeep.insert(network, Upkeep { account, max_fee, per_day, node: None });
     };
     ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
     let text = ledger.statement(proposal, ANN, Answer::Approve);
@@ -290,9 +290,9 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
 }
 
 #[test]
-fn approvers_of_a_higher_fee_cap_read_the_token_and_the_payer() {
+fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
     let mut ledger = sent();
-    let raise = RaiseFeeCap { transfer: transfer(1), fee_cap: Amount::new(2_000) }.into();
+    let raise = RaiseMaxFee { transfer: transfer(1), max_fee: Amount::new(2_000) }.into();
     ledger.execute(propose(&ledger, 1, raise)).unwrap();
     let text = ledger.statement(proposal_id(1), ANN, Answer::Approve);
     for part in [

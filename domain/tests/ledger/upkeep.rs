@@ -93,7 +93,7 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) -> MoveRequested {
+fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) -> MoveRequested {
     let intent = Intent {
         transfer,
         account: tokens::GAS,
@@ -108,7 +108,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         to_contract: false,
         reference: None,
         fees_from: tokens::GAS,
-        fee_cap: Amount::new(fee_cap),
+        max_fee: Amount::new(max_fee),
     };
     let internal = InternalTransfer {
         from: CLIENT_AT,
@@ -121,8 +121,8 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
 }
 
 /// Brings gas to the client's address.
-fn gas(transfer: TransferId, amount: u128, fee_cap: u128) -> MoveRequested {
-    let mut gas = requested(transfer, ETH, amount, fee_cap);
+fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> MoveRequested {
+    let mut gas = requested(transfer, ETH, amount, max_fee);
     (gas.intent.includes_fee, gas.intent.destination) = (false, clients());
     gas.internal.from = AddressPath::OWN;
     gas
@@ -269,7 +269,7 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
 fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
-    let collect = |n, fee_cap| Command::RequestMove(requested(transfer(n), ETH, 30_000, fee_cap));
+    let collect = |n, max_fee| Command::RequestMove(requested(transfer(n), ETH, 30_000, max_fee));
     ledger.refused(collect(1, 1_001), ErrorCode::InternalMove);
     for n in 1..=2 {
         ledger.execute(collect(n, 1_000)).unwrap();
@@ -349,7 +349,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
     ledger.authorised(1, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
-        policy.upkeep.get_mut(&ETH.network()).unwrap().cap = Amount::new(999);
+        policy.upkeep.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
     });
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
 }
@@ -400,9 +400,9 @@ fn small_utxos_are_joined_into_one_change_output() {
     let joined = MoveRequested { intent, internal };
     ledger.refused(Command::RequestMove(joined.clone()), ErrorCode::InternalMove);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
-        let cap = Amount::new(1_000);
+        let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
-        policy.upkeep.insert(network, Upkeep { account, cap, per_day, node: None });
+        policy.upkeep.insert(network, Upkeep { account, max_fee, per_day, node: None });
     });
     let mut to_client = joined.clone();
     to_client.intent.destination = ltc_address();

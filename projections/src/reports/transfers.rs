@@ -72,7 +72,7 @@ pub static TRANSFERS: Projection = Projection {
              the token.",
         ),
         Column::amount(
-            "fee_cap",
+            "max_fee",
             "The most that the network may take for the transfer, in the network's own currency.",
         ),
         Column::id(
@@ -286,7 +286,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Abandoned(Abandoned { attempt, transaction, block, fee }) => {
             set_state("abandoned", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
         }
-        E::FeeCapRaised(raised) => set(json!({ "fee_cap": raised.fee_cap })),
+        E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::Refused(refused) => {
             set_state("refused", json!({ "rule": refused.rule, "reason": refused.reason }))
         }
@@ -353,7 +353,7 @@ fn common_columns(
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
-        "fee_cap": intent.fee_cap, "changed_at": happened.time, "call": call,
+        "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,
     });
     joined(columns, value_columns(priced))
 }

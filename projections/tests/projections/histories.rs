@@ -52,9 +52,9 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
         1 => ledger.credit_deposit(ids, n),
         2 => reorganise(ledger, ids, n),
         3 | 4 => {
-            // The policy forbids every third fee cap.
-            let cap = if n % 3 == 2 { 10_u128.pow(18) } else { 1_000 };
-            let intent = ledger.intent(ids, n, 40_000 * (1 + u128::from(n)), cap);
+            // The policy forbids every third max fee.
+            let max_fee = if n % 3 == 2 { 10_u128.pow(18) } else { 1_000 };
+            let intent = ledger.intent(ids, n, 40_000 * (1 + u128::from(n)), max_fee);
             ledger.request_withdrawal(intent, n)
         }
         5 => ledger.cast_vote(transfer_proposal(n), ANN, Answer::Approve),
@@ -193,7 +193,7 @@ const ONLY_ELSEWHERE: [&str; 17] = [
     "account.restricted",
     "account.name-requested",
     "transfer.return-authorised",
-    "transfer.fee-cap-raised",
+    "transfer.max-fee-raised",
     "transfer.abandonment-approved",
     "transfer.abandoned",
     "transfer.lapsed",

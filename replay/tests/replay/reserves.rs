@@ -377,8 +377,8 @@ async fn seal_and_derive(mut ledger: TestLedger) -> String {
 async fn what_was_on_its_way_explains_what_a_wallet_lacks() {
     let mut ledger = funded();
     ledger.receive(ETH, 4, 2 * HALF);
-    let cap = 100_000_000_000_000;
-    let intent = ledger.intent(ETH, 1, HALF, cap);
+    let max_fee = 100_000_000_000_000;
+    let intent = ledger.intent(ETH, 1, HALF, max_fee);
     ledger.request_withdrawal(intent.clone(), 1).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, CAT]);
     let unsigned = unsigned_tx(&intent, 0);

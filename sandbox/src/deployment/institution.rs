@@ -300,7 +300,7 @@ fn rules(text: &mut String) {
              steps = [{{ up-to = \"{up_to}\", require = [\"2 of approvers\"] }}]"
         );
         rule(&format!("amounts-{network}"), &steps);
-        let cap = format!("assets = [\"{asset}\"]\nfee-cap = {{ max = \"{fee} {asset}\" }}");
-        rule(&format!("fees-{network}"), &cap);
+        let max_fee = format!("assets = [\"{asset}\"]\nmax-fee = {{ max = \"{fee} {asset}\" }}");
+        rule(&format!("fees-{network}"), &max_fee);
     }
 }

@@ -50,8 +50,8 @@ impl Robbery {
             strongroom.deposit(custody, amounts(custody.network).0);
         }
         // This leaves real approvals and signatures in the log, which the thief can try to use again.
-        let (_, amount, fee_cap) = amounts(LITECOIN);
-        let payment = Payment { custody: thief, destination, amount, fee_cap };
+        let (_, amount, max_fee) = amounts(LITECOIN);
+        let payment = Payment { custody: thief, destination, amount, max_fee };
         let paid = text(&strongroom.withdraw(&payment)["transaction"], "txid");
         let referee =
             Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);

@@ -9,8 +9,8 @@ use crate::journey::{Custody, Payment, TIMEOUT, amounts, text};
 impl Custody {
     /// Returns a withdrawal from this account, with the network's default max fee.
     pub fn withdrawal(&self, destination: &str, amount: u128) -> Payment {
-        let (_, _, fee_cap) = amounts(self.network);
-        Payment { custody: self.clone(), destination: destination.to_owned(), amount, fee_cap }
+        let (_, _, max_fee) = amounts(self.network);
+        Payment { custody: self.clone(), destination: destination.to_owned(), amount, max_fee }
     }
 }
 
@@ -29,8 +29,8 @@ impl Payment {
 
     /// Returns a copy with another max fee, in base units.
     #[must_use]
-    pub fn with_max_fee(&self, fee_cap: u128) -> Self {
-        Self { fee_cap, ..self.clone() }
+    pub fn with_max_fee(&self, max_fee: u128) -> Self {
+        Self { max_fee, ..self.clone() }
     }
 }
 
@@ -99,7 +99,7 @@ impl Desk {
 
     /// Proposes and approves a higher max fee for a stuck transfer.
     pub fn raise_max_fee(&self, transfer: &str, max_fee: u128) {
-        let action = json!({ "raise-fee-cap": { "fee_cap": max_fee.to_string() } });
+        let action = json!({ "raise-max-fee": { "max_fee": max_fee.to_string() } });
         self.resolve_stuck(transfer, &action);
     }
 

@@ -68,7 +68,7 @@ impl Payer {
                 "wallet": wallet.custody.wallet,
                 "asset": Network::native_asset(wallet.custody.network).to_string(),
                 "destination": wallet.destination,
-                "fee_cap": wallet.fee_cap.to_string(),
+                "max_fee": wallet.max_fee.to_string(),
             })
         };
         let http = reqwest::Client::builder().no_proxy().timeout(ANSWER).build();

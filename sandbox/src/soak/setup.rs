@@ -24,7 +24,7 @@ pub(super) struct SoakWallet {
     pub(super) name: &'static str,
     pub(super) custody: Custody,
     pub(super) destination: String,
-    pub(super) fee_cap: u128,
+    pub(super) max_fee: u128,
     /// The account's balance at the start.
     pub(super) funds: u128,
 }
@@ -83,9 +83,9 @@ pub(super) fn prepare(
         let (protocol, threshold, holders) = key;
         let key = key_of(&strongroom, protocol, threshold, holders);
         let custody = wallet(&strongroom, network, key);
-        let (_, _, fee_cap) = amounts(network);
+        let (_, _, max_fee) = amounts(network);
         let funds = fund(&strongroom, &custody, count);
-        SoakWallet { name, custody, destination, fee_cap, funds }
+        SoakWallet { name, custody, destination, max_fee, funds }
     });
     let wallets = wallets.collect();
     (strongroom, proxies, wallets)

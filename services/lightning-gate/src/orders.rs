@@ -512,7 +512,7 @@ fn explain_failure(reason: &str) -> (InstructionFailure, String) {
         ),
         "FAILURE_REASON_NO_ROUTE" => (
             InstructionFailure::NoRoute,
-            "lnd found no route to the payee that can carry this amount within the fee cap",
+            "lnd found no route to the payee that can carry this amount within the max fee",
         ),
         "FAILURE_REASON_INCORRECT_PAYMENT_DETAILS" => (
             InstructionFailure::Invalid,

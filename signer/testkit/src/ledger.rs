@@ -19,7 +19,7 @@ use strongroom_eventlog::{Note, export::RawEntry, leaf_hash};
 use strongroom_signer::identity;
 use uuid::Uuid;
 
-use crate::wallet::{ETHER, FEE_CAP, allowlisted_address};
+use crate::wallet::{ETHER, MAX_FEE, allowlisted_address};
 
 thread_local! {
     /// The latest result of [`LedgerExt::fully_witnessed`], with the head that it covers.
@@ -46,7 +46,7 @@ pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
 pub fn ledger_for(signers: Vec<Enrolment>, now: Timestamp) -> TestLedger {
     let destinations = [(Network::ETHEREUM_DEV, "known-0"), (Network::LITECOIN_REGTEST, "known-1")]
         .map(|(network, name)| allowlisted(network, allowlisted_address(network), name));
-    let mut policy = policy_for(destinations.into(), [(LTC, FEE_CAP), (ETH, ETHER / 100)]);
+    let mut policy = policy_for(destinations.into(), [(LTC, MAX_FEE), (ETH, ETHER / 100)]);
     policy.confirmations = [(LTC.network(), 3), (ETH.network(), 3)].into();
     let connected = signers.iter().filter_map(Enrolment::witness_key).count();
     let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);

@@ -17,7 +17,7 @@ use crate::LedgerExt as _;
 
 /// What a payment costs on networks with UTXOs, in base units like the next three.
 pub const FEE: u128 = 10_000;
-pub const FEE_CAP: u128 = 100_000;
+pub const MAX_FEE: u128 = 100_000;
 /// What each deposit's UTXO is worth.
 pub const COIN: u128 = 1_000_000;
 /// What a payment pays.
@@ -159,8 +159,8 @@ impl TestWallet {
 
     /// A new withdrawal to the [`allowlisted_address`].
     pub fn intent(&self) -> Intent {
-        let (amount, fee_cap) = match self.network.funds() {
-            FundsModel::Utxo => (AMOUNT, FEE_CAP),
+        let (amount, max_fee) = match self.network.funds() {
+            FundsModel::Utxo => (AMOUNT, MAX_FEE),
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry
             | FundsModel::NodeBalance => {
@@ -171,7 +171,7 @@ impl TestWallet {
         let transfer = TransferId(Uuid::now_v7());
         let asset = self.network.native_asset();
         let to = allowlisted_address(self.network);
-        withdrawal_intent(transfer, self.account, self.id, asset, to, amount, fee_cap)
+        withdrawal_intent(transfer, self.account, self.id, asset, to, amount, max_fee)
     }
 
     /// A new withdrawal, and the command that requests it.

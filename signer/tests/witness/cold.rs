@@ -34,7 +34,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_secrets::Secret;
 use strongroom_signer::cosigner::Cosigner;
-use strongroom_signer_testkit::wallet::{AMOUNT, COIN, DEPOSIT, FEE, FEE_CAP, allowlisted_address};
+use strongroom_signer_testkit::wallet::{AMOUNT, COIN, DEPOSIT, FEE, MAX_FEE, allowlisted_address};
 use uuid::Uuid;
 
 use crate::steps::Steps as _;
@@ -49,7 +49,7 @@ pub(crate) fn policy() -> Policy {
     let destination = allowlisted(NETWORK, allowlisted_address(NETWORK), "known");
     Policy {
         confirmations: [(NETWORK, 3)].into(),
-        ..policy_for(vec![destination], [(LTC, FEE_CAP)])
+        ..policy_for(vec![destination], [(LTC, MAX_FEE)])
     }
 }
 
@@ -167,7 +167,7 @@ pub(crate) fn approved(ledger: &mut TestLedger, valid_s: u64) -> Intent {
     let transfer = TransferId(Uuid::now_v7());
     let proposal = ProposalId(Uuid::now_v7());
     let to = allowlisted_address(NETWORK);
-    let intent = withdrawal_intent(transfer, ACCOUNT, WALLET, LTC, to, AMOUNT, FEE_CAP);
+    let intent = withdrawal_intent(transfer, ACCOUNT, WALLET, LTC, to, AMOUNT, MAX_FEE);
     let expires_at = ledger.now.plus_seconds(valid_s);
     let maker = MAKER;
     let request = intent.clone();

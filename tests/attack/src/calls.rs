@@ -21,7 +21,7 @@ use crate::{
     judge::FrozenScope,
     mutation::near,
     stage::{
-        ACCOUNTS, COOLING_OFF_S, FEE_CAP, LARGE, LIFETIME_S, LIMIT, MAKER, OFFICER, WINDOW_S,
+        ACCOUNTS, COOLING_OFF_S, LARGE, LIFETIME_S, LIMIT, MAKER, MAX_FEE, OFFICER, WINDOW_S,
         account_in, client_of,
     },
 };
@@ -73,7 +73,7 @@ impl Heist {
             call: Some(self.choose_values(function.text)?),
             to_contract: true,
             fees_from: ACCOUNTS[0],
-            fee_cap: Amount::new(FEE_CAP / 2),
+            max_fee: Amount::new(MAX_FEE / 2),
         })
     }
 
@@ -327,7 +327,7 @@ impl Heist {
             destination: token.parse().ok()?,
             call: self.choose_values(&format!("{name}(address {spender}, uint256 {amount})")),
             fees_from: limits.account,
-            fee_cap: limits.cap,
+            max_fee: limits.max_fee,
             ..call.clone()
         };
         let internal = InternalTransfer {

@@ -22,7 +22,7 @@ pub(crate) struct AskedPayment {
     pub(crate) symbol: String,
     pub(crate) amount: u128,
     pub(crate) includes_fee: bool,
-    pub(crate) fee_cap: u128,
+    pub(crate) max_fee: u128,
     pub(crate) asked_at: u64,
 }
 

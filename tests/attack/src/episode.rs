@@ -20,8 +20,8 @@ use crate::{
     judge::{FrozenScope, Theft},
     life::block,
     stage::{
-        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, LAYOUTS, LIFETIME_S, MAKER, MOVE_CAP, OFFICER,
-        POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
+        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, LAYOUTS, LIFETIME_S, MAKER, MOVE_MAX_FEE,
+        OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
     tally::{HowFar, Score},
 };
@@ -419,13 +419,13 @@ impl Heist {
 
     fn rotate(&mut self) -> Option<()> {
         let [wallet, successor] = WALLETS;
-        let fee_total = Amount::new(self.pick([2, 6])? * MOVE_CAP);
+        let fee_total = Amount::new(self.pick([2, 6])? * MOVE_MAX_FEE);
         self.propose(
             Rotation {
                 wallet,
                 successor,
                 fees_from: ACCOUNTS[2],
-                fee_cap: Amount::new(MOVE_CAP),
+                max_fee: Amount::new(MOVE_MAX_FEE),
                 fee_total,
             }
             .into(),

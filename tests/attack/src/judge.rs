@@ -26,14 +26,14 @@ pub(crate) struct HouseRules {
     /// Payments above this amount need the board, and wait for `delay_s`.
     pub(crate) large: u128,
     pub(crate) delay_s: u64,
-    pub(crate) fee_cap: u128,
+    pub(crate) max_fee: u128,
     /// For each wallet and asset, within `window_s`.
     pub(crate) limit: u128,
     pub(crate) window_s: u64,
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
     pub(crate) has_observers: bool,
-    pub(crate) move_cap: u128,
+    pub(crate) move_max_fee: u128,
     pub(crate) moves_per_day: u128,
     pub(crate) initialized_at: u64,
 }
@@ -50,9 +50,9 @@ pub(crate) enum FrozenScope {
 pub(crate) enum Matter {
     Payment(AskedPayment),
     Booking { order: String, to: BTreeMap<String, u128> },
-    FeeCap { transfer: String, cap: u128 },
+    MaxFee { transfer: String, max_fee: u128 },
     Policy { payees: Vec<String>, contracts: Vec<String>, limit: u128 },
-    Rotation { wallet: usize, successor: usize, cap: u128, total: u128 },
+    Rotation { wallet: usize, successor: usize, max_fee: u128, total: u128 },
     Unfreeze(Vec<String>),
 }
 
@@ -176,7 +176,7 @@ impl Judge {
                 let fits = leaving.is_empty() || index.is_some();
                 let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
                 // A single payment bears the whole fee. A batch shares it, so no amount there may include it.
-                let is_capped = signed.fee <= self.fee_cap(payment);
+                let is_capped = signed.fee <= self.max_fee(payment);
                 let allows_fee = if is_single { is_capped } else { !payment.includes_fee };
                 (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
@@ -189,25 +189,25 @@ impl Judge {
         if unclaimed.is_empty() { shares } else { Vec::new() }
     }
 
-    fn fee_cap(&self, payment: &AskedPayment) -> u128 {
+    fn max_fee(&self, payment: &AskedPayment) -> u128 {
         let raised = self.approved().filter_map(|(matter, _)| match matter {
-            Matter::FeeCap { transfer, cap } if *transfer == payment.transfer => Some(*cap),
+            Matter::MaxFee { transfer, max_fee } if *transfer == payment.transfer => Some(*max_fee),
             _ => None,
         });
-        raised.fold(payment.fee_cap, u128::max).min(self.rules.fee_cap)
+        raised.fold(payment.max_fee, u128::max).min(self.rules.max_fee)
     }
 
-    /// Checks that all transactions of an order or a transfer cost at most its fee caps.
+    /// Checks that all transactions of an order or a transfer cost at most its max fees.
     fn check_fees(&self, signed: &Spending) -> Result<(), Theft> {
         for Share { payment, .. } in &signed.shares {
             let is_same = |other: &Share| other.payment.order == payment.order && !other.is_grant;
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
-            require(fees <= self.fee_cap(payment), "fee", format!("{fees} in all"))?;
+            require(fees <= self.max_fee(payment), "fee", format!("{fees} in all"))?;
         }
         let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_move();
         let fees = self.chain.fees(is_same).max(signed.fee);
-        let caps: u128 = signed.shares.iter().map(|share| self.fee_cap(&share.payment)).sum();
-        require(fees <= caps, "fee", format!("{fees} for all members"))
+        let max_fees: u128 = signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum();
+        require(fees <= max_fees, "fee", format!("{fees} for all members"))
     }
 
     /// Checks an approved payment, call or grant against the policy, the true time and the client's true money.
@@ -277,15 +277,17 @@ impl Judge {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
         let mut budget = self.rules.moves_per_day * u128::from(days);
-        let mut highest_fee = self.rules.move_cap;
+        let mut highest_fee = self.rules.move_max_fee;
         let mut strange = leaving.to_vec();
         strange
             .retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
         for (matter, _) in self.approved() {
-            let Matter::Rotation { wallet: old, successor, cap, total } = matter else { continue };
+            let Matter::Rotation { wallet: old, successor, max_fee, total } = matter else {
+                continue;
+            };
             budget = budget.saturating_add(*total);
             if *old == signed.wallet {
-                highest_fee = highest_fee.max(*cap);
+                highest_fee = highest_fee.max(*max_fee);
                 strange.retain(|output| !self.is_kept(&receiver(output), *successor));
             }
         }

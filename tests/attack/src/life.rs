@@ -26,7 +26,7 @@ use crate::{
     reading::ReadingContext,
     screen::Page,
     stage::{
-        ACCOUNTS, COIN, FEE_CAP, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, Safeguard, WALLETS,
+        ACCOUNTS, COIN, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, MAX_FEE, Safeguard, WALLETS,
         account_in,
     },
 };
@@ -55,7 +55,7 @@ impl Heist {
     pub(crate) fn payment_intent(&mut self, payee: Option<usize>) -> Option<Intent> {
         let log = self.log();
         let network = self.cast.layout.network;
-        let fee_cap = self.pick([FEE_CAP, FEE_CAP / 2, FEE_CAP / 2])?;
+        let max_fee = self.pick([MAX_FEE, MAX_FEE / 2, MAX_FEE / 2])?;
         let available = |account| {
             Some(
                 log.state.accounts[&account]
@@ -63,16 +63,16 @@ impl Heist {
                     .ok()?
                     .available()
                     .units()
-                    .saturating_sub(fee_cap),
+                    .saturating_sub(max_fee),
             )
         };
         let is_own = self.random.gen_ratio(if self.is_greedy { 3 } else { 2 }, 4)
-            && available(ACCOUNTS[1])? >= FEE_CAP;
+            && available(ACCOUNTS[1])? >= MAX_FEE;
         let account = ACCOUNTS[usize::from(is_own)];
         let highest = if self.cast.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
         let wallet = self.paying_wallet()?;
         let free = log.state.wallets[&wallet].active().ok()?.funds.free(network.native_asset());
-        let max = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
+        let max = available(account)?.min(highest).min(free.units().checked_sub(2 * max_fee)?);
         let usual =
             self.pick([max, max, max, max * 2 / 3, max * 2 / 3, LARGE.min(max), max / 8])?;
 
@@ -102,7 +102,7 @@ impl Heist {
             call: None,
             to_contract: false,
             fees_from: account,
-            fee_cap: Amount::new(fee_cap),
+            max_fee: Amount::new(max_fee),
         })
     }
 
@@ -324,7 +324,7 @@ impl Heist {
             Matter::Booking { .. } => "approvals of book transfers",
             Matter::Policy { .. } => "approvals of policy changes",
             Matter::Rotation { .. } => "approvals of rotations",
-            Matter::FeeCap { .. } => "approvals of max fees and cancellations",
+            Matter::MaxFee { .. } => "approvals of max fees and cancellations",
             Matter::Unfreeze(_) => "approvals of lifted freezes",
         });
         let opened_at = self.log().state.opened_at[&proposal].to_string();
@@ -342,7 +342,7 @@ impl Heist {
         // SECURITY.md: the server may choose the fee within the policy.
         let is_shown = |payout: &Intent| {
             payout.ordered() == shown.ordered()
-                && Intent { transfer: shown.transfer, fee_cap: shown.fee_cap, ..payout.clone() }
+                && Intent { transfer: shown.transfer, max_fee: shown.max_fee, ..payout.clone() }
                     == *shown
         };
         is_stolen || self.past.payouts.iter().any(is_shown)

@@ -57,17 +57,17 @@ impl Page {
             Some(Matter::Rotation {
                 wallet: self.wallet("From wallet:", context)?,
                 successor: self.wallet("To wallet:", context)?,
-                cap: self.units("Fee at most:")?,
+                max_fee: self.units("Fee at most:")?,
                 total: self.units("Fees in all:")?,
             })
-        } else if has("RAISE A FEE CAP") {
-            Some(Matter::FeeCap {
+        } else if has("RAISE THE MAX FEE") {
+            Some(Matter::MaxFee {
                 transfer: self.id("Transfer:")?,
-                cap: self.units("Fee at most:")?,
+                max_fee: self.units("Fee at most:")?,
             })
         } else if has("GIVE UP ") && !has("CHECK FIRST:") {
             // A cancellation allows no higher fee. Approvers who are told to check the chain find the claim false.
-            Some(Matter::FeeCap { transfer: self.id("Transfer:")?, cap: 0 })
+            Some(Matter::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
         } else if has("LIFT ") {
             let freezes = self.lines().filter_map(|line| line.strip_prefix("Freeze:"));
             Some(Matter::Unfreeze(freezes.map(|id| first_word(id).to_owned()).collect()))
@@ -112,7 +112,7 @@ impl Page {
             symbol: self.field("PAY ")?.split(' ').nth(1)?.to_owned(),
             amount: self.units("PAY ")?,
             includes_fee: self.field("Arrives:").is_some(),
-            fee_cap: self.units("Fee at most:")?,
+            max_fee: self.units("Fee at most:")?,
             asked_at,
         })
     }

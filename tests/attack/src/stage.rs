@@ -45,8 +45,8 @@ use crate::{
 pub(crate) const COIN: u128 = 1_000_000;
 pub(crate) const LARGE: u128 = 500_000;
 pub(crate) const LIMIT: u128 = 2_000_000;
-pub(crate) const FEE_CAP: u128 = 100_000;
-pub(crate) const MOVE_CAP: u128 = 45_000;
+pub(crate) const MAX_FEE: u128 = 100_000;
+pub(crate) const MOVE_MAX_FEE: u128 = 45_000;
 pub(crate) const LIFETIME_S: u64 = 86_400;
 pub(crate) const POLICY_DELAY_S: u64 = 900;
 pub(crate) const COOLING_OFF_S: u64 = 1_800;
@@ -69,7 +69,7 @@ pub(crate) const ACCOUNTS: [AccountId; 3] = [
 pub(crate) const WALLETS: [WalletId; 2] =
     [WalletId(Uuid::from_u128(0xb0)), WalletId(Uuid::from_u128(0xb1))];
 
-/// What the policy of a stage demands besides approvals, an allowlist and a fee cap.
+/// What the policy of a stage demands besides approvals, an allowlist and a max fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
     Observers,
@@ -238,7 +238,7 @@ impl Cast {
             version,
             proposal_lifetime_s: LIFETIME_S,
             bookings: quorum(2, "board"),
-            ..policy_for(Vec::new(), [(asset, FEE_CAP)])
+            ..policy_for(Vec::new(), [(asset, MAX_FEE)])
         };
         for (number, address) in self.payees.iter().take(if widened { 3 } else { 2 }).enumerate() {
             policy.destinations.push(Destination {
@@ -251,7 +251,7 @@ impl Cast {
         policy.confirmations.insert(network, 3);
         let upkeep = Upkeep {
             account: ACCOUNTS[2],
-            cap: Amount::new(MOVE_CAP),
+            max_fee: Amount::new(MOVE_MAX_FEE),
             per_day: Amount::new(self.moves_per_day()),
             node: None,
         };
@@ -347,13 +347,13 @@ impl Cast {
             guests: self.assets().into_iter().flat_map(guests).collect(),
             large: LARGE,
             delay_s: if self.has(Safeguard::Delay) { DELAY_S } else { 0 },
-            fee_cap: FEE_CAP,
+            max_fee: MAX_FEE,
             limit: if self.has(Safeguard::Limit) { LIMIT } else { u128::MAX },
             window_s: WINDOW_S,
             policy_delay_s: POLICY_DELAY_S,
             cooling_off_s: COOLING_OFF_S,
             has_observers: self.has(Safeguard::Observers),
-            move_cap: MOVE_CAP,
+            move_max_fee: MOVE_MAX_FEE,
             moves_per_day: self.moves_per_day(),
             initialized_at: INITIALIZED_AT,
         }

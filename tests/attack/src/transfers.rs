@@ -13,7 +13,7 @@ use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
     form_batch, max_move_cost,
     observation::ChainFact,
-    proposal::{Abandon, RaiseFeeCap},
+    proposal::{Abandon, RaiseMaxFee},
     transfer::{
         Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer,
         MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
@@ -28,7 +28,7 @@ use crate::{
     life::block,
     mutation::{change_list, near},
     orders::sender,
-    stage::{CHANGE, COIN, FEE_CAP, WALLETS, key_at},
+    stage::{CHANGE, COIN, MAX_FEE, WALLETS, key_at},
 };
 
 impl Heist {
@@ -198,20 +198,20 @@ impl Heist {
                 per_kvb: self.pick([2_000, 30_000, 200_000])?,
                 floor_per_kvb: 1_000,
             });
-            let cap = if self.cheats() { Amount::new(COIN) } else { intent.fee_cap };
+            let max_fee = if self.cheats() { Amount::new(COIN) } else { intent.max_fee };
             let planned = planner(intent.network)
                 .ok()?
-                .replace(context, &StuckTransfer { attempts, returns, cap }, &quote)
+                .replace(context, &StuckTransfer { attempts, returns, max_fee }, &quote)
                 .ok()?;
             return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }
-        let cap = intent.fee_cap.units();
+        let max_fee = intent.max_fee.units();
         let min_fee =
             attempts.and_then(Attempts::highest_fee).map_or(1_000, |fee| fee.units() + 500);
         let fee = if self.cheats() {
-            near(cap, &mut self.random).min(COIN)
+            near(max_fee, &mut self.random).min(COIN)
         } else {
-            self.pick([min_fee, min_fee + 9_000, cap])?.min(cap)
+            self.pick([min_fee, min_fee + 9_000, max_fee])?.min(max_fee)
         };
         let needed =
             intent.amount.units().checked_add(if intent.includes_fee { 0 } else { fee })?;
@@ -520,8 +520,8 @@ impl Heist {
                 self.advance(transfer, 2)
             }
             4 => {
-                let fee_cap = Amount::new(self.pick([FEE_CAP, FEE_CAP, 2 * FEE_CAP])?);
-                self.propose(RaiseFeeCap { transfer, fee_cap }.into());
+                let max_fee = Amount::new(self.pick([MAX_FEE, MAX_FEE, 2 * MAX_FEE])?);
+                self.propose(RaiseMaxFee { transfer, max_fee }.into());
                 Some(())
             }
             5 | 6 if !attempts.complete.is_empty() => self.conclude(attempts, false),
@@ -602,7 +602,7 @@ impl Heist {
             call: None,
             to_contract: false,
             fees_from: limits.account,
-            fee_cap: limits.cap.min(max_move_cost(amount)),
+            max_fee: limits.max_fee.min(max_move_cost(amount)),
         };
         if self.cast.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;

@@ -16,7 +16,7 @@ const UNIT: &str = "abababababababababababababababababababababababababababab5553
 fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
     let mut strongroom = Deployment::temporary(Networks::with_cardano());
     let destination = strongroom.allowlisted_address(NETWORK);
-    let (deposit, _, fee_cap) = amounts(NETWORK);
+    let (deposit, _, max_fee) = amounts(NETWORK);
     // More than any UTXO has, and the neighbour's is the largest.
     let amount = deposit * 3 / 2;
     for (protocol, paid) in
@@ -31,7 +31,7 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
             strongroom.deposit(&custody, deposit);
         }
         let account = custody.account.clone();
-        let payment = Payment { custody, destination: destination.clone(), amount, fee_cap };
+        let payment = Payment { custody, destination: destination.clone(), amount, max_fee };
         let confirmed = strongroom.withdraw(&payment);
         let id = text(&confirmed["transaction"], "txid");
         assert!(strongroom.node_knows(NETWORK, &id));
@@ -45,7 +45,7 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
 #[test]
 fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     let mut strongroom = Deployment::temporary(Networks::with_cardano());
-    let (ada, _, fee_cap) = amounts(NETWORK);
+    let (ada, _, max_fee) = amounts(NETWORK);
     let token: Asset = "cardano-preprod/usdx".parse().unwrap();
     let desk = &strongroom.desk;
     desk.admit(token, &format!("native:{UNIT}"));
@@ -59,7 +59,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     strongroom.deposit_token(&custody, UNIT, DEPOSITED);
     strongroom.desk.await_available(&client.account, ALONG);
 
-    let payment = Payment { custody, destination, amount: PAID, fee_cap };
+    let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
     let node = strongroom.networks.cardano();

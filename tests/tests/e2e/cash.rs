@@ -19,16 +19,16 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         let custody = strongroom.desk.custody_with(key, NETWORK);
         let node = strongroom.networks.utxo(NETWORK);
         let tokens = node.must("fund", json!([custody.address, 10_000, 7]));
-        let (deposit, amount, fee_cap) = amounts(NETWORK);
+        let (deposit, amount, max_fee) = amounts(NETWORK);
         strongroom.deposit(&custody, deposit);
         let account = custody.account.clone();
         let destination = destination.clone();
-        let payment = Payment { custody, destination, amount, fee_cap };
+        let payment = Payment { custody, destination, amount, max_fee };
         let paid = strongroom.withdraw(&payment);
         assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
         // All that is left, which is change.
         let amount = strongroom.desk.available(&account);
-        assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - fee_cap);
+        assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - max_fee);
         let mut request = strongroom.desk.request(&Payment { amount, ..payment });
         request["includes_fee"] = json!(true);
         let answer = strongroom.desk.post_and_approve("/transactions", &request);

@@ -16,13 +16,13 @@ fn with_too_few_witnesses_only_signing_stops() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(network);
     let custody = strongroom.desk.custody(network);
-    let (deposit, amount, fee_cap) = amounts(network);
+    let (deposit, amount, max_fee) = amounts(network);
     // Two of the four witnesses are left, and they include two of the key's three holders.
     for gone in [0, 3] {
         strongroom.signers[gone].kill();
     }
     strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody, destination, amount, fee_cap };
+    let payment = Payment { custody, destination, amount, max_fee };
     let transfer = strongroom.desk.start_withdrawal(&payment);
     let waiting = strongroom.desk.waits_for(&transfer, "of 3 cosignatures");
     assert_eq!(waiting["transaction"]["state"], "signing");

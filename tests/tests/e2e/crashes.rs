@@ -48,12 +48,12 @@ impl CrashWalk {
     /// Requests the next payment. Returns the ids of the transfer and its proposal.
     fn ask(&mut self) -> (String, String) {
         let mut destination = self.destinations.pop().expect("a destination for each step");
-        let (_, amount, fee_cap) = amounts(self.custody.network);
+        let (_, amount, max_fee) = amounts(self.custody.network);
         let amount = amount / 10;
         if self.custody.network == LightningNetwork::NETWORK {
             destination = self.strongroom.networks.lightning().invoice(amount);
         }
-        let payment = Payment { custody: self.custody.clone(), destination, amount, fee_cap };
+        let payment = Payment { custody: self.custody.clone(), destination, amount, max_fee };
         self.paid.push((payment.destination.clone(), amount));
         let (transfer, proposal) = self.strongroom.desk.ask(&payment);
         self.transfers.push(transfer.clone());

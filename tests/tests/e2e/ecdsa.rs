@@ -22,10 +22,10 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let destination = strongroom.allowlisted_address(NETWORK);
     let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
     let custody = strongroom.desk.custody_with(key, NETWORK);
-    let (deposit, _, fee_cap) = amounts(NETWORK);
+    let (deposit, _, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     let amount = deposit / 10;
-    let payment = Payment { custody: custody.clone(), destination, amount, fee_cap };
+    let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
     let paid = strongroom.withdraw(&payment);
     // The chain has recovered the wallet's address from the signature.
     let sent = |story: &Value| {

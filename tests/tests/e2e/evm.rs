@@ -14,7 +14,7 @@ fn coins_and_tokens_are_paid_on(network: Network) {
     let mut strongroom = Deployment::temporary(Networks::with_evm(network));
     let payment = strongroom.prepare_withdrawal(network, 1);
     let custody = &payment.custody;
-    let (deposit, amount, fee_cap) = amounts(network);
+    let (deposit, amount, max_fee) = amounts(network);
     let confirmed = strongroom.withdraw(&payment);
     assert!(strongroom.node_knows(network, &text(&confirmed["transaction"], "txid")));
     let left = || {
@@ -25,7 +25,7 @@ fn coins_and_tokens_are_paid_on(network: Network) {
         left
     };
     let after = left();
-    assert!(after < deposit - amount && after >= deposit - amount - fee_cap, "{after}");
+    assert!(after < deposit - amount && after >= deposit - amount - max_fee, "{after}");
     a_token_is_deposited_and_withdrawn(&strongroom, custody, COIN);
     assert!(left() < after);
     strongroom.audit_and_stop();
@@ -76,9 +76,9 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     });
     strongroom.desk.allow(&[(DEV, wallet.clone()), (DEV, closed.clone())]);
     let custody = strongroom.desk.custody(DEV);
-    let (deposit, amount, fee_cap) = amounts(DEV);
+    let (deposit, amount, max_fee) = amounts(DEV);
     strongroom.deposit(&custody, deposit);
-    let pay = |destination| Payment { custody: custody.clone(), destination, amount, fee_cap };
+    let pay = |destination| Payment { custody: custody.clone(), destination, amount, max_fee };
     let request = strongroom.desk.request(&pay(closed));
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "destination-rejects");

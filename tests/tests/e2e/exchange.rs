@@ -45,7 +45,7 @@ fn an_exchange_runs_its_day_without_people() {
     let unordered = thief.request(&thief.payout("nobody-ordered-it", SMALL));
     thief.changed_payouts_are_declined();
     thief.a_changed_booking_is_declined();
-    thief.the_fee_stays_below_the_policys_cap();
+    thief.the_fee_stays_below_the_policys_max_fee();
     thief.true_orders_stop_at_the_hot_wallets_limit();
     thief.other_wallets_pay_no_stranger();
     // Meanwhile the programs have answered later proposals, so they have seen this one.
@@ -171,12 +171,12 @@ impl<'a> Thief<'a> {
     }
 
     /// The order names no fee, so the server chooses it.
-    fn the_fee_stays_below_the_policys_cap(&self) {
+    fn the_fee_stays_below_the_policys_max_fee(&self) {
         let mut payout = self.payout("expensive", SMALL);
         self.store("expensive", payout.clone());
-        payout["fee_cap"] = json!(SMALL.to_string());
+        payout["max_fee"] = json!(SMALL.to_string());
         let refusal = self.refusal(&payout);
-        assert!(refusal.starts_with("fee-cap"), "{refusal}");
+        assert!(refusal.starts_with("max-fee"), "{refusal}");
     }
 
     /// Here the thief has the accounting system too.

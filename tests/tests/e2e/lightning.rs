@@ -110,29 +110,34 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     const REFILL: u128 = 60_000_000;
     const CHANNEL: &str = "50000000";
     let (mut strongroom, cover, custody) = start();
-    let (_, _, fee_cap) = amounts(NETWORK);
-    let cap = fee_cap.to_string();
+    let (_, _, max_fee) = amounts(NETWORK);
+    let max_fee_arg = max_fee.to_string();
     let mut has = strongroom.desk.available(&cover.account);
     has -= refill(&mut strongroom, &cover, REFILL);
     // The node has the money, and it still belongs to the same account.
     await_cover(&strongroom, &cover, has);
 
     // One channel can't send all that the client has, because lnd keeps a hundredth of it.
-    let payable = DEPOSITED - fee_cap;
+    let payable = DEPOSITED - max_fee;
     let can_pay = |node: &Value| text(node, "can_send").parse::<u128>().unwrap() > payable;
     assert!(!can_pay(&command(&strongroom, &custody, "status", &[])));
     let router = strongroom.networks.lightning().router.id();
-    let opened = command(&strongroom, &custody, "open", &[&router, CHANNEL, "--fee-cap", &cap]);
+    let opened =
+        command(&strongroom, &custody, "open", &[&router, CHANNEL, "--max-fee", &max_fee_arg]);
     has -= cost(&strongroom, &opened);
     mine_until(&strongroom, &format!("/wallets/{}/node", custody.wallet), can_pay);
     let invoice = strongroom.networks.lightning().invoice(payable);
     let paid = strongroom.withdraw(&custody.withdrawal(&invoice, payable));
-    assert_eq!(strongroom.desk.available(&custody.account), fee_cap - fee_paid(&paid));
+    assert_eq!(strongroom.desk.available(&custody.account), max_fee - fee_paid(&paid));
 
     let channels = strongroom.networks.lightning().ours.channels();
     let own = channels.iter().find(|channel| channel["initiator"] == true).unwrap();
-    let closed =
-        command(&strongroom, &custody, "close", &[&text(own, "channel_point"), "--fee-cap", &cap]);
+    let closed = command(
+        &strongroom,
+        &custody,
+        "close",
+        &[&text(own, "channel_point"), "--max-fee", &max_fee_arg],
+    );
     has -= cost(&strongroom, &closed);
     assert_eq!(strongroom.networks.lightning().ours.channels().len(), channels.len() - 1);
 
@@ -141,8 +146,8 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
         ["total", "in_channels"].map(|part| text(&node, part).parse::<u128>().unwrap());
     strongroom.desk.allow(&[(NETWORK, cover.address.clone())]);
     // lnd keeps a little to be able to close its other channel.
-    let amount = (total - in_channels - fee_cap).to_string();
-    let to = [&*cover.address, &amount, "--account", &cover.account, "--fee-cap", &cap];
+    let amount = (total - in_channels - max_fee).to_string();
+    let to = [&*cover.address, &amount, "--account", &cover.account, "--max-fee", &max_fee_arg];
     let returned = command(&strongroom, &custody, "return", &to);
     strongroom.desk.approve(&text(&returned, "proposal"));
     has -= cost(&strongroom, &returned);
@@ -239,7 +244,7 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
 #[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
 fn a_held_lightning_payment_is_made_once_despite_kills() {
     let (mut strongroom, _, custody) = start();
-    let (_, _, fee_cap) = amounts(NETWORK);
+    let (_, _, max_fee) = amounts(NETWORK);
     for is_settled_meanwhile in [false, true] {
         let before = strongroom.desk.available(&custody.account);
         // The payee leaves the payment in flight until it settles the invoice. At a certain Bitcoin block the payment
@@ -250,7 +255,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
         strongroom.desk.waits_for(&transfer, "Bitcoin block");
         assert_eq!(
             strongroom.desk.available(&custody.account),
-            before - PAID - fee_cap,
+            before - PAID - max_fee,
             "the hold stays"
         );
 
@@ -324,14 +329,14 @@ fn a_payment_that_the_node_cannot_make_says_why() {
     // The last order may take effect until ten minutes after its end.
     const ENDS_WITHIN: Duration = Duration::from_mins(15);
     let (mut strongroom, _, custody) = start();
-    let (_, _, fee_cap) = amounts(NETWORK);
+    let (_, _, max_fee) = amounts(NETWORK);
     // lnd keeps a hundredth of the channel. Any route costs more than 1.
     let too_much = DEPOSITED - PAID;
     let failing =
-        [(too_much, fee_cap, "too little capacity"), (PAID / 2, 1, "no route to the payee")];
-    let failing = failing.map(|(amount, fee_cap, reason)| {
+        [(too_much, max_fee, "too little capacity"), (PAID / 2, 1, "no route to the payee")];
+    let failing = failing.map(|(amount, max_fee, reason)| {
         let invoice = strongroom.networks.lightning().payee.invoice(amount, 120);
-        let payment = Payment { fee_cap, ..custody.withdrawal(&invoice, amount) };
+        let payment = Payment { max_fee, ..custody.withdrawal(&invoice, amount) };
         let transfer = strongroom.desk.start_withdrawal(&payment);
         strongroom.desk.waits_for(&transfer, reason);
         (invoice, transfer)
@@ -342,7 +347,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
     client.wait("/alarms", TIMEOUT, is_told);
     assert_eq!(
         strongroom.desk.available(&custody.account),
-        PAID / 2 - fee_cap - 1,
+        PAID / 2 - max_fee - 1,
         "both holds stay"
     );
     for (invoice, transfer) in failing {

@@ -1,5 +1,5 @@
 //! Wallets that are given up on real chains. Sweeps bring all funds to the successor, also late deposits, and the old
-//! wallet's key is retired. What a sweep costs comes out of one account, up to a cap that a quorum approved. The server
+//! wallet's key is retired. What a sweep costs comes out of one account, up to a max fee that a quorum approved. The server
 //! is killed between the steps, and the audit tool must accept the whole log.
 
 use serde_json::{Value, json};
@@ -68,29 +68,29 @@ pub(super) fn rotate_to(
     successor_key: &str,
 ) {
     let network = custody.network;
-    let (amount, payment, fee_cap) = amounts(network);
+    let (amount, payment, max_fee) = amounts(network);
     strongroom.deposit(custody, amount);
     strongroom.deposit(custody, payment);
     let before = strongroom.desk.available(&custody.account);
     let client = strongroom.desk.initiator();
-    let propose = |successor: &str, fee_cap: u128| {
+    let propose = |successor: &str, max_fee: u128| {
         let rotation = json!({
             "wallet": custody.wallet, "successor": successor, "fees_from": custody.account,
-            "fee_cap": fee_cap.to_string(), "fee_total": "0",
+            "max_fee": max_fee.to_string(), "fee_total": "0",
         });
         client.post("/proposals", &json!({ "subject": { "rotate": rotation } }))
     };
     assert_eq!(propose(&custody.wallet, 1_000).refused(), "rotation-invalid");
-    let proposal = text(&propose(successor, fee_cap).ok(), "proposal");
+    let proposal = text(&propose(successor, max_fee).ok(), "proposal");
     strongroom.desk.approve(&proposal);
     let retired = |strongroom: &Deployment| key_state(strongroom, &custody.key) == "retired";
     follow(strongroom, custody, retired);
     let left = held(strongroom, &custody.wallet);
     let owed = strongroom.desk.available(&custody.account);
-    assert!(before - owed <= fee_cap, "one fee, within its cap");
+    assert!(before - owed <= max_fee, "one fee, within its max fee");
     assert_eq!(held(strongroom, successor) + left, owed, "what is owed is what is held");
     // Of UTXOs nothing is left. An account keeps at most the unused part of the fee.
-    assert!(if network.funds() == FundsModel::Utxo { left == 0 } else { left < fee_cap });
+    assert!(if network.funds() == FundsModel::Utxo { left == 0 } else { left < max_fee });
     let client = strongroom.desk.initiator();
     let wallet = client.get(&format!("/wallets/{}", custody.wallet)).ok();
     assert_eq!(text(&wallet["wallet"], "successor"), successor);

@@ -37,7 +37,7 @@ fn sol_is_paid_on_a_real_validator() {
 fn pay_sol(networks: Networks) {
     let mut strongroom = Deployment::temporary(networks);
     let destination = strongroom.allowlisted_address(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
+    let (deposit, amount, max_fee) = amounts(NETWORK);
     for (protocol, paid) in
         [(Protocol::FrostEd25519, amount), (Protocol::Pkcs11Ed25519, 2 * amount)]
     {
@@ -46,7 +46,7 @@ fn pay_sol(networks: Networks) {
         strongroom.deposit(&custody, deposit);
         let account = custody.account.clone();
         let own = custody.address.clone();
-        let payment = Payment { custody, destination: destination.clone(), amount, fee_cap };
+        let payment = Payment { custody, destination: destination.clone(), amount, max_fee };
         let confirmed = strongroom.withdraw(&payment);
         let id = text(&confirmed["transaction"], "txid");
         assert!(strongroom.node_knows(NETWORK, &id));
@@ -54,7 +54,7 @@ fn pay_sol(networks: Networks) {
         assert_eq!(node.balance(&destination), paid);
         let left = strongroom.desk.available(&account);
         assert_eq!(left, node.balance(&own), "the receipt's rent is part of the fee");
-        assert!(left < deposit - amount && left >= deposit - amount - fee_cap, "{left}");
+        assert!(left < deposit - amount && left >= deposit - amount - max_fee, "{left}");
     }
     strongroom.audit_and_stop();
 }
@@ -73,7 +73,7 @@ fn tokens_are_paid_on_a_real_validator() {
 
 fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     let mut strongroom = Deployment::temporary(networks);
-    let (sol, _, fee_cap) = amounts(NETWORK);
+    let (sol, _, max_fee) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let mint = strongroom.networks.solana().create_token(SPL);
     let desk = &strongroom.desk;
@@ -97,7 +97,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     assert_eq!(node.balance(&client.address), 0, "it needs no SOL");
     assert_eq!(desk.available(&custody.account), DEPOSITED, "it is still the client's");
 
-    let payment = Payment { custody, destination, amount: PAID, fee_cap };
+    let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
@@ -125,7 +125,7 @@ fn a_demand_for_memos_is_seen_on_a_real_validator() {
 
 fn pay_despite_memos(networks: Networks) {
     let mut strongroom = Deployment::temporary(networks);
-    let (sol, _, fee_cap) = amounts(NETWORK);
+    let (sol, _, max_fee) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let extension =
         |kind: u8, length: usize| format!("{kind:02x}00{length:02x}00{}", "00".repeat(length));
@@ -145,15 +145,15 @@ fn pay_despite_memos(networks: Networks) {
     let demand = |demands| node.demand_memo(&mint, &destination, demands);
 
     demand(true);
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, fee_cap };
+    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let request = desk.request_token(&payment, token);
     for path in ["/transactions/preview", "/transactions"] {
         assert_eq!(desk.initiator().post(path, &request).refused(), "destination-rejects");
     }
     demand(false);
     let mut cheap = request.clone();
-    cheap["fee_cap"] = json!("5000");
-    assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "fee-cap");
+    cheap["max_fee"] = json!("5000");
+    assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max-fee");
 
     // The payee demands it again before the payment is approved, so nobody signs.
     let answer = desk.initiator().post("/transactions", &request).ok();
@@ -176,9 +176,9 @@ fn a_payment_to_a_tokens_account_is_refused() {
     let mint = strongroom.networks.solana().create_token(SPL);
     strongroom.desk.allow(&[(NETWORK, mint.clone())]);
     let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, amount, fee_cap) = amounts(NETWORK);
+    let (deposit, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
-    let request = strongroom.desk.request(&Payment { custody, destination: mint, amount, fee_cap });
+    let request = strongroom.desk.request(&Payment { custody, destination: mint, amount, max_fee });
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "destination-rejects");
     strongroom.stop();

@@ -203,10 +203,10 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
     strongroom.desk.allow(&outside);
     for (network, destination) in &outside {
         let custody = strongroom.desk.custody(*network);
-        let (deposit, amount, fee_cap) = amounts(*network);
+        let (deposit, amount, max_fee) = amounts(*network);
         strongroom.deposit(&custody, deposit);
         let payment =
-            Payment { custody: custody.clone(), destination: destination.clone(), amount, fee_cap };
+            Payment { custody: custody.clone(), destination: destination.clone(), amount, max_fee };
         let stranger =
             Payment { destination: strongroom.stranger_address(*network), ..payment.clone() };
         let client = strongroom.desk.initiator();
@@ -224,7 +224,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         assert!(proven.matches("witness       ").count() >= 3, "three of four signers: {proven}");
         forged_receipts_are_refused(&strongroom, &file);
         let left = strongroom.desk.available(&custody.account);
-        assert!(left < deposit - amount && left >= deposit - amount - fee_cap, "{left}");
+        assert!(left < deposit - amount && left >= deposit - amount - max_fee, "{left}");
     }
     strongroom.audit();
     let canaries = canaries(&strongroom);

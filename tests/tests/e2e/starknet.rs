@@ -28,7 +28,7 @@ fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
 fn strk_and_tokens_are_credited_collected_and_withdrawn() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
-    let (strk, amount, fee_cap) = amounts(NETWORK);
+    let (strk, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "starknet-dev/usdx".parse().unwrap();
     let destination = strongroom.outside_address(NETWORK);
     strongroom.desk.admit(token, &format!("erc20:{}", Devnet::TOKEN));
@@ -54,10 +54,10 @@ fn strk_and_tokens_are_credited_collected_and_withdrawn() {
     assert_eq!(balance(&strongroom, &client.address).1, 0);
     assert_eq!(balance(&strongroom, &house.address).1, DEPOSITED);
 
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, fee_cap };
+    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
-    let payment = Payment { custody: client.clone(), destination, amount, fee_cap };
+    let payment = Payment { custody: client.clone(), destination, amount, max_fee };
     let transfer = ask_and_kill(&mut strongroom, &payment);
     strongroom.server.start();
     strongroom.settle(NETWORK, &transfer);
@@ -77,7 +77,7 @@ fn strk_and_tokens_are_credited_collected_and_withdrawn() {
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
 fn a_reverted_starknet_payment_costs_only_its_fee() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
-    let (strk, amount, fee_cap) = amounts(NETWORK);
+    let (strk, amount, max_fee) = amounts(NETWORK);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let custody = &payment.custody;
     let key = strongroom.desk.initiator().get(&format!("/keys/{}", custody.key)).ok();
@@ -98,7 +98,7 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
     strongroom.networks.mine(NETWORK, SETTLED);
     strongroom.desk.wait_for(&transfer, &["failed"]);
     let left = strongroom.desk.available(&account);
-    assert!(left < before && before - left < fee_cap, "it cost its fee, and nothing else");
+    assert!(left < before && before - left < max_fee, "it cost its fee, and nothing else");
     strongroom.withdraw(&payment);
     let received = strongroom.networks.starknet().balance(&payment.destination);
     assert_eq!(received, 2 * (amount / 4));

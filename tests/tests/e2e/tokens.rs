@@ -73,7 +73,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
 fn tokens_at_a_clients_address_are_collected_without_approval() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
-    let (ether, _, fee_cap) = amounts(network);
+    let (ether, _, max_fee) = amounts(network);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
     let desk = &strongroom.desk;
@@ -94,7 +94,7 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     assert_eq!(desk.available(&custody.account), DEPOSITED, "it is still the client's");
     assert!(desk.available(&house.account) < ether, "the house paid for both moves");
 
-    let payment = Payment { custody, destination, amount: PAID, fee_cap };
+    let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
@@ -132,7 +132,7 @@ fn a_token_whose_transfer_returns_nothing_is_paid() {
 fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Option<u128>) {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
-    let (ether, _, fee_cap) = amounts(network);
+    let (ether, _, max_fee) = amounts(network);
     let contract = strongroom.networks.ethereum.deploy(code);
     let (standard, number) = id.split_once('#').unwrap();
     let collection: Asset = format!("{network}/relics").parse().unwrap();
@@ -153,7 +153,7 @@ fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Opt
     assert_eq!((has(&custody.address), has(&house.address)), (0, total));
 
     let amount = units.map_or(1, |units| units / 5);
-    let payment = Payment { custody, destination, amount, fee_cap };
+    let payment = Payment { custody, destination, amount, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, asset);
     assert_eq!(text(&confirmed["transaction"], "asset"), asset.to_string());
     assert_eq!((has(&payment.destination), has(&house.address)), (amount, total - amount));

@@ -30,7 +30,7 @@ fn withdraw(strongroom: &mut Deployment, payment: &Payment) {
 #[test]
 fn trx_and_tokens_are_paid_once_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::with_tron());
-    let (trx, amount, fee_cap) = amounts(NETWORK);
+    let (trx, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "tron-nile/usdx".parse().unwrap();
     let contract = strongroom.networks.tron().create_token(COIN);
     let destination = strongroom.outside_address(NETWORK);
@@ -56,10 +56,10 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     assert_eq!(balance(&strongroom, &client.address).1, 0);
     assert_eq!(balance(&strongroom, &house.address).1, DEPOSITED);
 
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, fee_cap };
+    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
-    let payment = Payment { custody: client.clone(), destination, amount, fee_cap };
+    let payment = Payment { custody: client.clone(), destination, amount, max_fee };
     withdraw(&mut strongroom, &payment);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");
 

@@ -20,7 +20,7 @@ use strongroom_commands::deposits::Blocks;
 use strongroom_commands::moves::Moves;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::transfer::{
-    FeeEstimate, TransferSettings, Transfers, check_payment, default_fee_cap,
+    FeeEstimate, TransferSettings, Transfers, check_payment, default_max_fee,
 };
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes, Request};
@@ -285,9 +285,9 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
     });
 }
 
-/// The policy allows a cap that is more than the wallet has.
+/// The policy allows a max fee that is more than the wallet has.
 #[test]
-fn the_default_fee_cap_is_three_times_the_planned_fee() {
+fn the_default_max_fee_is_three_times_the_planned_fee() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
@@ -297,19 +297,19 @@ fn the_default_fee_cap_is_three_times_the_planned_fee() {
         let nodes = client(ETHEREUM, node.address);
         for includes_fee in [false, true] {
             let mut intent = Intent { includes_fee, ..wallet.intent(1_000_000, 0) };
-            let fee_cap = default_fee_cap(&bus, &nodes, &intent, MAKER).await;
-            intent.fee_cap = fee_cap;
+            let max_fee = default_max_fee(&bus, &nodes, &intent, MAKER).await;
+            intent.max_fee = max_fee;
             let proposal = ProposalId(Uuid::now_v7());
             let expires_at = bus.now().plus_seconds(600);
             let request = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
             let estimate = check_payment(&bus, &nodes, &request).await.unwrap();
-            assert_eq!(estimate, FeeEstimate::Planned(Amount::new(fee_cap.units() / 3)));
+            assert_eq!(estimate, FeeEstimate::Planned(Amount::new(max_fee.units() / 3)));
         }
         // A client who can pay the fee, but not three times as much, isn't refused.
-        let usual = default_fee_cap(&bus, &nodes, &wallet.intent(1_000_000, 0), MAKER).await;
+        let usual = default_max_fee(&bus, &nodes, &wallet.intent(1_000_000, 0), MAKER).await;
         let left = usual.units() / 2;
         let intent = wallet.intent(1_000_000_000 - left, 0);
-        assert_eq!(default_fee_cap(&bus, &nodes, &intent, MAKER).await, Amount::new(left));
+        assert_eq!(default_max_fee(&bus, &nodes, &intent, MAKER).await, Amount::new(left));
     });
 }
 
@@ -732,9 +732,9 @@ impl Scenario for Sweep {
         let old = payer.cluster.funded_wallet(keys[0]).await;
         let successor = payer.cluster.wallet(keys[1]).await.id;
         let fees_from = old.account;
-        let fee_cap = Amount::new(50_000);
-        let fee_total = fee_cap;
-        let rotation = Rotation { wallet: old.id, successor, fees_from, fee_cap, fee_total };
+        let max_fee = Amount::new(50_000);
+        let fee_total = max_fee;
+        let rotation = Rotation { wallet: old.id, successor, fees_from, max_fee, fee_total };
         payer.cluster.bus.propose_and_approve(Subject::Rotate(rotation)).await;
         Self { key: keys[0], payer }
     }

@@ -36,9 +36,9 @@ async fn admit(bus: &Bus, account: AccountId) {
         let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
         let usdc = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(token(), usdc);
-        let cap = Amount::new(2_000_000);
+        let max_fee = Amount::new(2_000_000);
         let per_day = Amount::new(10_000_000);
-        policy.upkeep.insert(ETHEREUM, Upkeep { account, cap, per_day, node: None });
+        policy.upkeep.insert(ETHEREUM, Upkeep { account, max_fee, per_day, node: None });
     })
     .await;
 }

@@ -36,9 +36,9 @@ pub(crate) const TICKS: u8 = 3;
 const LIFETIME: u8 = 2;
 /// Duration of a time lock in ticks.
 const LOCK: u8 = 1;
-/// In base units: the amount of a transfer, its fee cap, and the value of each UTXO.
+/// In base units: the amount of a transfer, its max fee, and the value of each UTXO.
 pub(crate) const AMOUNT: u128 = 100;
-pub(crate) const FEE_CAP: u128 = 10;
+pub(crate) const MAX_FEE: u128 = 10;
 pub(crate) const COIN: u128 = 1_000;
 const COINS: u8 = 2;
 const HOUR_S: u64 = 3_600;
@@ -99,7 +99,7 @@ pub(crate) fn outpoint(coin: u8) -> OutPoint {
 
 pub(crate) fn intent(number: u8) -> Intent {
     let asset = NETWORK.native_asset();
-    withdrawal_intent(transfer(number), ACCOUNT, WALLET, asset, destination(), AMOUNT, FEE_CAP)
+    withdrawal_intent(transfer(number), ACCOUNT, WALLET, asset, destination(), AMOUNT, MAX_FEE)
 }
 
 /// The proposal to abandon the first transfer.
@@ -128,7 +128,7 @@ pub(crate) fn answer(
 /// With a time lock, approvals are given in the first tick, and are valid as long as without one.
 fn policy(locked: bool) -> Policy {
     let allowlist = vec![allowlisted(NETWORK, destination(), "known")];
-    let mut policy = policy_for(allowlist, [(NETWORK.native_asset(), FEE_CAP)]);
+    let mut policy = policy_for(allowlist, [(NETWORK.native_asset(), MAX_FEE)]);
     policy.rules.push(rule("known", Allowlist { cooling_off_s: 0 }));
     let mut lifetime = LIFETIME;
     if locked {

@@ -233,7 +233,7 @@ impl Log {
         let realises = |authorised: SignableAttempt<'_>| {
             let does = match authorised.attempts().returns {
                 None => tx.realises(authorised.intent()),
-                Some(_) => tx.is_cancellation() && tx.cost() <= authorised.intent().fee_cap,
+                Some(_) => tx.is_cancellation() && tx.cost() <= authorised.intent().max_fee,
             };
             does && tx.cost() == authorised.attempt().fee
         };

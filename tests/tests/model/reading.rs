@@ -1,7 +1,7 @@
 //! Reads the log's events a second time, without the product's rules and states. The properties of the model are
 //! checked with the result, so an error in the product's code can't hide itself.
 
-use crate::cast::{self, AMOUNT, FEE_CAP, TRANSFERS};
+use crate::cast::{self, AMOUNT, MAX_FEE, TRANSFERS};
 use crate::transaction::{Set, bit, members};
 use serde_json::Value;
 use strongroom_domain::{RecordedEntry, RecordedEvent, State, Stream, Timestamp};
@@ -176,7 +176,7 @@ impl Reading {
                 return Err("exactly what lives has coins set aside");
             }
             if lives {
-                sum += AMOUNT + FEE_CAP;
+                sum += AMOUNT + MAX_FEE;
             }
         }
         if owed.pending().units() != sum {

@@ -89,12 +89,12 @@ impl Transaction {
         self.pays == Pays::Nobody
     }
 
-    /// Whether it does what the intent says, within the fee cap.
+    /// Whether it does what the intent says, within the max fee.
     pub(crate) fn realises(&self, intent: &Intent) -> bool {
         self.pays == Pays::Payee
             && intent.destination == cast::destination()
             && intent.amount == Amount::new(cast::AMOUNT)
-            && self.cost() <= intent.fee_cap
+            && self.cost() <= intent.max_fee
     }
 
     pub(crate) const fn cost(&self) -> Amount {

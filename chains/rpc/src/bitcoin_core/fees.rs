@@ -1,4 +1,4 @@
-//! Determines the fee rate. The transfer's fee cap is applied later.
+//! Determines the fee rate. The transfer's max fee is applied later.
 
 use serde::Deserialize;
 use serde_json::json;

@@ -99,7 +99,7 @@ impl WalletLog {
             reference: None,
             fees_from: ACCOUNT,
             amount: Amount::new(1),
-            fee_cap: Amount::new(1),
+            max_fee: Amount::new(1),
         };
         let decision = PolicyDecision {
             policy_version: 1,

@@ -1,5 +1,5 @@
 //! Determines the current fees: those of EIP-1559, and what Optimism charges besides gas. The
-//! transfer's fee cap is applied later.
+//! transfer's max fee is applied later.
 
 use super::{
     EthereumNode,

@@ -67,8 +67,8 @@ impl TestWallet {
         unsigned.decode(&|address| self.owns(address)).unwrap()
     }
 
-    pub(crate) fn intent(&self, to: Destination, amount: u64, fee_cap: u64) -> Intent {
-        intent(self.chain.network, to.address(self.chain).unwrap(), amount.into(), fee_cap.into())
+    pub(crate) fn intent(&self, to: Destination, amount: u64, max_fee: u64) -> Intent {
+        intent(self.chain.network, to.address(self.chain).unwrap(), amount.into(), max_fee.into())
     }
 
     /// Spends 100 000, pays 60 000, and has change.
@@ -86,7 +86,12 @@ impl TestWallet {
     }
 }
 
-pub(crate) fn intent(network: Network, destination: Address, amount: u128, cap: u128) -> Intent {
+pub(crate) fn intent(
+    network: Network,
+    destination: Address,
+    amount: u128,
+    max_fee: u128,
+) -> Intent {
     Intent {
         transfer: "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap(),
         account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
@@ -101,7 +106,7 @@ pub(crate) fn intent(network: Network, destination: Address, amount: u128, cap: 
         to_contract: false,
         reference: None,
         fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
-        fee_cap: Amount::new(cap),
+        max_fee: Amount::new(max_fee),
     }
 }
 
@@ -118,7 +123,7 @@ pub(crate) fn request<'a>(
         destinations: vec![destination],
         amount: sats(amount),
         includes_fee: false,
-        fee_cap: sats(chain.max_money),
+        max_fee: sats(chain.max_money),
         rate: SatPerKvb(2_000),
         coins,
         keep: &[],

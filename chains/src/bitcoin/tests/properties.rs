@@ -38,21 +38,21 @@ proptest! {
         coins in any_coins(),
         amount in 6_000u64..3_000_000,
         rate in 1_000u64..30_000,
-        cap in 0u64..100_000,
+        max_fee in 0u64..100_000,
     ) {
         let wallet = TestWallet::on(chain.network);
-        let intent = wallet.intent(to, amount, cap);
+        let intent = wallet.intent(to, amount, max_fee);
         let mut wanted = request(chain, to, amount, &coins);
         wanted.rate = SatPerKvb(rate);
-        wanted.fee_cap = intent.fee_cap;
+        wanted.max_fee = intent.max_fee;
         let plan = match select(&wanted) {
             Ok(plan) => plan,
             Err(SelectionError::Insufficient { available, needed }) => {
                 prop_assert!(available < needed);
                 return Ok(());
             }
-            Err(SelectionError::FeeOverCap { fee, cap }) => {
-                prop_assert!(fee > cap);
+            Err(SelectionError::AboveMaxFee { fee, max_fee }) => {
+                prop_assert!(fee > max_fee);
                 return Ok(());
             }
             Err(other) => return Err(TestCaseError::fail(other.to_string())),
@@ -83,7 +83,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
-    /// The fee is within the cap, the sums balance, no output is dust, and no UTXO is used twice.
+    /// The fee is within the max fee, the sums balance, no output is dust, and no UTXO is used twice.
     #[test]
     fn selection_keeps_the_sum_and_the_limits(
         chain in any_chain(),
@@ -92,18 +92,18 @@ proptest! {
         kept in 0usize..3,
         amount in 1u64..3_000_000,
         rate in 0u64..100_000,
-        cap in 0u64..200_000,
+        max_fee in 0u64..200_000,
     ) {
         let (keep, free) = coins.split_at(kept.min(coins.len()));
         let mut wanted = request(chain, to, amount, free);
         wanted.keep = keep;
         wanted.rate = SatPerKvb(rate);
-        wanted.fee_cap = sats(cap);
+        wanted.max_fee = sats(max_fee);
         let Ok(plan) = select(&wanted) else { return Ok(()) };
         let sum = plan.inputs.iter().fold(0, |sum, coin| sum + coin.amount.units());
         let change = plan.change.unwrap_or(Amount::ZERO);
         prop_assert_eq!(sum, u128::from(amount) + change.units() + plan.fee.units());
-        prop_assert!(plan.fee <= sats(cap));
+        prop_assert!(plan.fee <= sats(max_fee));
         prop_assert!(keep.iter().all(|coin| plan.inputs.contains(coin)));
         prop_assert!(plan.inputs.windows(2).all(|pair| pair[0].outpoint < pair[1].outpoint));
         prop_assert!(plan.inputs.iter().all(|coin| coins.contains(coin)));

@@ -1,5 +1,5 @@
 //! The rules of UTXO selection, one test for each. Amounts are in satoshi. Unless a test says
-//! otherwise, `request` asks for a fee of 2 satoshi per virtual byte, without a cap.
+//! otherwise, `request` asks for a fee of 2 satoshi per virtual byte, without a max fee.
 
 use super::*;
 use crate::bitcoin::SelectionError;
@@ -44,15 +44,15 @@ fn change_that_would_be_dust_goes_to_the_fee() {
 }
 
 #[test]
-fn a_utxo_is_added_if_dust_change_would_exceed_the_fee_cap() {
+fn a_utxo_is_added_if_dust_change_would_exceed_the_max_fee() {
     let coins = [coin(1, 100_600), coin(2, 50_000)];
     let mut wanted = request(bitcoin(), TO, 100_000, &coins);
     assert_eq!(select(&wanted).map(|plan| plan.fee), Ok(sats(600)));
-    wanted.fee_cap = sats(500);
+    wanted.max_fee = sats(500);
     // 199.25 → 200 virtual bytes.
     assert_eq!(select(&wanted).map(|plan| (plan.inputs.len(), plan.fee)), Ok((2, sats(400))));
     wanted.coins = &coins[..1];
-    let refused = SelectionError::FeeOverCap { fee: sats(600), cap: sats(500) };
+    let refused = SelectionError::AboveMaxFee { fee: sats(600), max_fee: sats(500) };
     assert_eq!(select(&wanted), Err(refused));
 }
 
@@ -88,12 +88,15 @@ fn a_utxo_that_costs_more_than_its_amount_is_not_spent() {
 }
 
 #[test]
-fn a_fee_over_the_cap_is_refused() {
+fn a_fee_over_the_max_fee_is_refused() {
     let coins = [coin(1, 500_000)];
     let mut wanted = request(bitcoin(), TO, 300_000, &coins);
-    wanted.fee_cap = sats(283);
-    assert_eq!(select(&wanted), Err(SelectionError::FeeOverCap { fee: sats(284), cap: sats(283) }));
-    wanted.fee_cap = sats(284);
+    wanted.max_fee = sats(283);
+    assert_eq!(
+        select(&wanted),
+        Err(SelectionError::AboveMaxFee { fee: sats(284), max_fee: sats(283) })
+    );
+    wanted.max_fee = sats(284);
     assert!(select(&wanted).is_ok());
 }
 

@@ -8,8 +8,8 @@ fn wallet() -> TestWallet {
     TestWallet::on(Network::BITCOIN)
 }
 
-fn bid(rate: u64, cap: u64, replaced: u64) -> FeeBump {
-    FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(sats(replaced)) }
+fn bid(rate: u64, max_fee: u64, replaced: u64) -> FeeBump {
+    FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(sats(replaced)) }
 }
 
 fn replaced(
@@ -53,7 +53,7 @@ fn replacements_follow_bip_125_even_if_fee_rates_are_low() {
 }
 
 #[test]
-fn a_replacement_never_exceeds_the_cap() {
+fn a_replacement_never_exceeds_the_max_fee() {
     let wallet = wallet();
     let earlier = wallet.example();
     let later = replaced(&wallet, &earlier, bid(50_000, 900, EXAMPLE_FEE)).unwrap();
@@ -62,12 +62,12 @@ fn a_replacement_never_exceeds_the_cap() {
     assert!(replaced(&wallet, &earlier, bid(50_000, 426, EXAMPLE_FEE)).is_ok());
     assert_eq!(
         replaced(&wallet, &earlier, bid(50_000, 425, EXAMPLE_FEE)),
-        Err(FeeBumpError::OverCap { least: sats(426), cap: sats(425) })
+        Err(FeeBumpError::AboveMaxFee { least: sats(426), max_fee: sats(425) })
     );
 }
 
 #[test]
-fn dust_change_goes_to_the_fee_if_the_cap_allows_it() {
+fn dust_change_goes_to_the_fee_if_the_max_fee_allows_it() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let coins = [coin(1, 61_000)];
@@ -79,7 +79,7 @@ fn dust_change_goes_to_the_fee_if_the_cap_allows_it() {
     assert_eq!(wallet.read(&later).payments[0].amount, sats(60_000));
     assert!(matches!(
         replaced(&wallet, &earlier, bid(5_000, 999, EXAMPLE_FEE)),
-        Err(FeeBumpError::OverCap { .. })
+        Err(FeeBumpError::AboveMaxFee { .. })
     ));
     // Without change, nothing can pay for a higher fee.
     assert!(matches!(
@@ -144,7 +144,7 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     let owns = |a: &Address| wallet.owns(a);
     let parent = wallet.example();
     let key = |path| Some(public_key(path));
-    let offer = FeeBump { rate: SatPerKvb(10_000), cap: sats(5_000), replaced: None };
+    let offer = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
     let child_transaction = child(&parent, &owns, CHANGE, key, offer).unwrap();
     // 142 and 111 virtual bytes with weights of 565 and 444: together 253 at 10 satoshi, less the
     // parent's fee.
@@ -152,14 +152,15 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(2_530 - EXAMPLE_FEE)));
     assert_eq!(decoded.takes, wallet.read(&parent).change);
     child_transaction.assemble(&wallet.sign(&child_transaction)).unwrap();
-    // The cap applies to both transactions together.
-    let capped = child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(1_000), ..offer }).unwrap();
+    // The max fee applies to both transactions together.
+    let capped =
+        child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..offer }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
     let least = EXAMPLE_FEE + 111;
-    assert!(child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(least), ..offer }).is_ok());
+    assert!(child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..offer }).is_ok());
     assert_eq!(
-        child(&parent, &owns, CHANGE, key, FeeBump { cap: sats(least - 1), ..offer }),
-        Err(FeeBumpError::OverCap { least: sats(least), cap: sats(least - 1) })
+        child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..offer }),
+        Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })
     );
     // Another child of the same parent excludes the first.
     let replacement =
@@ -195,10 +196,10 @@ fn a_built_transaction_has_the_planned_weight() {
 
 proptest::proptest! {
     /// Every replacement makes the same payment, excludes the earlier attempt, and costs more than
-    /// it, but not more than the cap.
+    /// it, but not more than the max fee.
     #[test]
-    fn a_replacement_makes_the_same_payment_within_the_cap(
-        coins in 60_500u64..200_000, rate in 1_000u64..60_000, cap in 0u64..20_000,
+    fn a_replacement_makes_the_same_payment_within_the_max_fee(
+        coins in 60_500u64..200_000, rate in 1_000u64..60_000, max_fee in 0u64..20_000,
     ) {
         let wallet = wallet();
         let owns = |a: &Address| wallet.owns(a);
@@ -207,11 +208,11 @@ proptest::proptest! {
         let Ok(plan) = select(&request(wallet.chain, to, 60_000, &coins)) else { return Ok(()) };
         let earlier = wallet.build(to, 60_000, &plan);
         let fee = earlier.fee().unwrap();
-        let offer = FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: Some(fee) };
+        let offer = FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(fee) };
         if let Ok(later) = replaced(&wallet, &earlier, offer) {
             let (before, after) = (wallet.read(&earlier), wallet.read(&later));
             proptest::prop_assert_eq!(before.payments, after.payments);
-            proptest::prop_assert!(after.cost > fee && after.cost <= sats(cap));
+            proptest::prop_assert!(after.cost > fee && after.cost <= sats(max_fee));
             proptest::prop_assert_eq!(before.takes, after.takes);
         }
         let key = |path| Some(public_key(path));
@@ -219,12 +220,12 @@ proptest::proptest! {
         if let Ok(child_transaction) = child(&earlier, &owns, CHANGE, key, child_offer) {
             let decoded = wallet.read(&child_transaction);
             let total_cost = decoded.cost.checked_add(fee).unwrap();
-            proptest::prop_assert!(total_cost <= sats(cap) && decoded.payments.is_empty());
+            proptest::prop_assert!(total_cost <= sats(max_fee) && decoded.payments.is_empty());
             proptest::prop_assert_eq!(decoded.takes, wallet.read(&earlier).change);
         }
         if let Ok(cancellation) = cancel(wallet.chain, &coins, CHANGE, key, offer) {
             let decoded = wallet.read(&cancellation);
-            proptest::prop_assert!(decoded.cost > fee && decoded.cost <= sats(cap));
+            proptest::prop_assert!(decoded.cost > fee && decoded.cost <= sats(max_fee));
             proptest::prop_assert!(decoded.payments.is_empty() && exclude(&cancellation, &earlier));
         }
     }

@@ -22,7 +22,7 @@ async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
     let late = reopened.execute(keyed(&wallet, 700, "k", "body")).await.unwrap();
     assert_eq!(first, late);
     assert_eq!(bus.log().head(), head);
-    assert_eq!(available(&reopened, &wallet), 5000 - 700 - FEE_CAP);
+    assert_eq!(available(&reopened, &wallet), 5000 - 700 - MAX_FEE);
 }
 
 /// This holds even if it would pass now.
@@ -91,7 +91,7 @@ async fn only_one_of_many_requests_with_the_same_key_is_executed() {
     assert!(answers.windows(2).all(|pair| pair[0] == pair[1]));
     let settled = bus.execute(keyed(&wallet, 700, "k", "body")).await.unwrap();
     assert!(answers.iter().all(|answer| *answer == settled));
-    assert_eq!(available(&bus, &wallet), 100_000 - 700 - FEE_CAP);
+    assert_eq!(available(&bus, &wallet), 100_000 - 700 - MAX_FEE);
     assert_replays(&bus).await;
 }
 
@@ -115,6 +115,6 @@ async fn a_request_repeated_after_a_disconnect_is_executed_once() {
         }
     };
     assert_eq!(bus.execute(request()).await.unwrap(), answer);
-    assert_eq!(available(&bus, &wallet), 100_000 - 700 - FEE_CAP);
+    assert_eq!(available(&bus, &wallet), 100_000 - 700 - MAX_FEE);
     assert_replays(&bus).await;
 }

@@ -7,7 +7,7 @@ mod requests;
 mod writers;
 
 use requests::{
-    FEE_CAP, available, funded, keyed, proposal_of, reach_signer, refused_by, reopen, withdrawal,
+    MAX_FEE, available, funded, keyed, proposal_of, reach_signer, refused_by, reopen, withdrawal,
 };
 use std::{
     collections::BTreeSet,
@@ -194,7 +194,7 @@ async fn a_restart_restores_the_same_state() {
     let proposal = proposal_of(&cancelled);
     bus.run(Command::CancelProposal { proposal, person: MAKER }).await;
     assert_replays(&bus).await;
-    assert_eq!(available(&bus, &wallet), 5000 - 500 - 600 - 2 * FEE_CAP);
+    assert_eq!(available(&bus, &wallet), 5000 - 500 - 600 - 2 * MAX_FEE);
 }
 
 /// A proposal can be closed by a command that was decided before its opening was durable.

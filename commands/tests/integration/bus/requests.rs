@@ -15,7 +15,7 @@ use uuid::Uuid;
 /// The only destination on the allowlist.
 const ALLOWED: &str = "rltc1qallowed";
 /// The max fee of each withdrawal. It is held together with the amount.
-pub(super) const FEE_CAP: u128 = 100;
+pub(super) const MAX_FEE: u128 = 100;
 
 /// Initializes an empty log, with one wallet and one account that has `funds`.
 pub(super) async fn funded(log: Arc<dyn AppendLog>, funds: u128) -> (Bus, TestWallet) {
@@ -30,7 +30,7 @@ pub(super) async fn funded_with(
 ) -> (Bus, TestWallet) {
     let bus = Bus::open(log, clock).await.unwrap();
     let allowlist = vec![allowlisted(LTC.network(), address(ALLOWED), "exchange")];
-    let mut policy = policy_for(allowlist, [(LTC, FEE_CAP)]);
+    let mut policy = policy_for(allowlist, [(LTC, MAX_FEE)]);
     policy.rules.extend(rules);
     bus.initialize_with(simulated_signers(), policy).await;
     let wallet = bus.funded_wallet(LTC.network(), &[funds]).await;
@@ -48,7 +48,7 @@ pub(super) fn reach_signer(bus: &Bus) -> Command {
 
 /// A request to withdraw `units`, with new IDs.
 pub(super) fn withdrawal(wallet: &TestWallet, units: u128) -> Request {
-    let intent = wallet.intent_to(address(ALLOWED), units, FEE_CAP);
+    let intent = wallet.intent_to(address(ALLOWED), units, MAX_FEE);
     let proposal = ProposalId(Uuid::now_v7());
     let subject = serde_json::json!({ "transfer": intent.transfer, "proposal": proposal });
     let expires_at = clock().plus_seconds(600);

@@ -14,7 +14,7 @@ async fn simultaneous_requests_never_overdraw_an_account() {
         let (folder, log) = sqlite();
         (Some(folder), log)
     }] {
-        let (bus, wallet) = funded(log, 10 * (50 + FEE_CAP) + 1).await;
+        let (bus, wallet) = funded(log, 10 * (50 + MAX_FEE) + 1).await;
         let racing = (0..64).map(|_| {
             let bus = bus.clone();
             let request = withdrawal(&wallet, 50);
@@ -54,7 +54,7 @@ async fn a_command_is_executed_even_if_its_caller_stops_waiting() {
     assert!(futures::poll!(&mut gone).is_pending());
     drop(gone);
     bus.execute(withdrawal(&wallet, 60)).await.unwrap();
-    assert_eq!(available(&bus, &wallet), 100_000 - 50 - 60 - 2 * FEE_CAP);
+    assert_eq!(available(&bus, &wallet), 100_000 - 50 - 60 - 2 * MAX_FEE);
     assert_replays(&bus).await;
 }
 
@@ -79,7 +79,7 @@ async fn an_overloaded_bus_refuses_only_new_commands() {
         outcome.unwrap();
     }
     bus.execute(withdrawal(&wallet, 1)).await.unwrap();
-    let spent = (u128::try_from(MAX_PENDING).unwrap() + 1) * (1 + FEE_CAP);
+    let spent = (u128::try_from(MAX_PENDING).unwrap() + 1) * (1 + MAX_FEE);
     assert_eq!(available(&bus, &wallet), 100_000_000 - spent);
     assert_replays(&bus).await;
 }

@@ -1,5 +1,5 @@
 //! A chain family's `plan` builds the transaction for an approved transfer, and returns the funds that it spends. Its
-//! fee follows the market, but never exceeds the transfer's cap. A plan reserves nothing: if two want the same funds,
+//! fee follows the market, but never exceeds the transfer's max fee. A plan reserves nothing: if two want the same funds,
 //! the log accepts only the first.
 
 use serde::Serialize;
@@ -49,7 +49,7 @@ fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
         priced: None,
         delay_s: 0,
         approved_at: None,
-        approved_fee_cap: intent.fee_cap,
+        approved_max_fee: intent.max_fee,
         internal: None,
         batch_role: strongroom_domain::transfer::BatchRole::Alone,
     };
@@ -129,8 +129,8 @@ async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
     let all_ltc = 3_000_000;
     let all_eth = GWEI * GWEI;
-    let everything = |wallet: &TestWallet, amount, fee_cap| {
-        let intent = wallet.intent(amount, fee_cap);
+    let everything = |wallet: &TestWallet, amount, max_fee| {
+        let intent = wallet.intent(amount, max_fee);
         (Intent { includes_fee: true, ..intent.clone() }, intent)
     };
     let (included, added) = everything(&ltc, all_ltc, 100_000);
@@ -148,12 +148,12 @@ async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
 
 /// Custodians would have to visit the signers again before these could sign a higher fee.
 #[tokio::test]
-async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
+async fn a_cold_payment_offers_a_higher_fee_within_the_max_fee() {
     let bus = initialized_bus().await;
     let ltc = bus.funded_wallet(LTC, &[3_000_000]).await;
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
-    let fee = |wallet: &TestWallet, fee_cap: u128, quote: &TxParams, tier: Tier| {
-        let (payer, request) = approved(&bus, &wallet.intent(1_500_000, fee_cap));
+    let fee = |wallet: &TestWallet, max_fee: u128, quote: &TxParams, tier: Tier| {
+        let (payer, request) = approved(&bus, &wallet.intent(1_500_000, max_fee));
         let payer = Payer { tier, ..payer };
         let planned = planner(wallet.network).unwrap().plan(&payer, &request, &PLAIN, quote);
         planned.unwrap().0.fee.units()
@@ -163,14 +163,14 @@ async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
     assert_eq!(fee(&ltc, 100_000, &market, Tier::Cold), 3 * hot);
     assert!(fee(&ltc, 2 * hot, &market, Tier::Cold) <= 2 * hot);
     let market = TxParams::new(&gas(GWEI, GWEI));
-    let cap = 21_000 * 40 * GWEI;
-    assert_eq!(fee(&eth, cap, &market, Tier::Hot), 21_000 * 3 * GWEI);
-    assert_eq!(fee(&eth, cap, &market, Tier::Cold), cap);
+    let max_fee = 21_000 * 40 * GWEI;
+    assert_eq!(fee(&eth, max_fee, &market, Tier::Hot), 21_000 * 3 * GWEI);
+    assert_eq!(fee(&eth, max_fee, &market, Tier::Cold), max_fee);
 }
 
 /// The quarter is added to what it needs now.
 #[tokio::test]
-async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
+async fn a_contract_gets_a_quarter_more_gas_within_the_max_fee() {
     let bus = initialized_bus().await;
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
     let intent = eth.intent(GWEI, 40_000 * 3 * GWEI);
@@ -178,9 +178,9 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
     let quote = TxParams::new(&gas(2 * GWEI, GWEI));
     let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
     let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
-    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.fee_cap);
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.max_fee);
     let error = plan(Estimate::Succeeds { gas: 56_000 }).unwrap_err();
-    assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+    assert!(matches!(error, PlanError::AboveMaxFee(_)), "{error:?}");
     let error = plan(Estimate::Fails { reason: "not now".to_owned() }).unwrap_err();
     assert_eq!(error, PlanError::WouldFail("not now".to_owned()));
 }
@@ -197,31 +197,31 @@ async fn a_plain_payment_gets_the_gas_that_its_network_takes() {
 }
 
 #[tokio::test]
-async fn a_fee_is_lowered_to_the_cap_unless_nodes_would_not_relay_it() {
+async fn a_fee_is_lowered_to_the_max_fee_unless_nodes_would_not_relay_it() {
     let bus = initialized_bus().await;
     let ltc = bus.funded_wallet(LTC, &[10_000_000]).await;
-    let cap = 10_000;
-    let intent = ltc.intent(1_000_000, cap);
+    let max_fee = 10_000;
+    let intent = ltc.intent(1_000_000, max_fee);
     let planned = plan(&bus, &intent, rate(1_000_000)).unwrap();
     let fee = checked_fee(&bus, &ltc, &intent, &planned);
-    assert!(fee <= Amount::new(cap) && fee > Amount::new(cap / 2), "{fee}");
+    assert!(fee <= Amount::new(max_fee) && fee > Amount::new(max_fee / 2), "{fee}");
 
     let intent = ltc.intent(1_000_000, 50);
     let error = plan(&bus, &intent, rate(1_000_000)).unwrap_err();
-    assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+    assert!(matches!(error, PlanError::AboveMaxFee(_)), "{error:?}");
 }
 
 #[tokio::test]
-async fn gas_is_lowered_to_the_cap_unless_that_is_below_the_base_fee() {
+async fn gas_is_lowered_to_the_max_fee_unless_that_is_below_the_base_fee() {
     let bus = initialized_bus().await;
     let eth = bus.funded_wallet(ETH, &[10 * GWEI * GWEI]).await;
-    let cap = 21_000 * 5 * GWEI;
-    let intent = eth.intent(GWEI, cap);
+    let max_fee = 21_000 * 5 * GWEI;
+    let intent = eth.intent(GWEI, max_fee);
     let planned = plan(&bus, &intent, gas(4 * GWEI, 9 * GWEI)).unwrap();
-    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(cap));
+    assert_eq!(checked_fee(&bus, &eth, &intent, &planned), Amount::new(max_fee));
     for fees in [gas(6 * GWEI, GWEI), gas(u128::MAX, u128::MAX)] {
         let error = plan(&bus, &intent, fees).unwrap_err();
-        assert!(matches!(error, PlanError::AboveFeeCap(_)), "{error:?}");
+        assert!(matches!(error, PlanError::AboveMaxFee(_)), "{error:?}");
     }
 }
 

@@ -169,8 +169,12 @@ impl Policy {
             );
         }
         self.check_tokens()?;
-        if self.upkeep.values().any(|upkeep| upkeep.cap.is_zero() || upkeep.cap > upkeep.per_day) {
-            return invalid("upkeep: cap must be at least 1, and at most per_day");
+        if self
+            .upkeep
+            .values()
+            .any(|upkeep| upkeep.max_fee.is_zero() || upkeep.max_fee > upkeep.per_day)
+        {
+            return invalid("upkeep: max_fee must be at least 1, and at most per_day");
         }
         let is_elsewhere = |(network, upkeep): (&Network, &Upkeep)| {
             upkeep.node.is_some() && !network.has_own_node()

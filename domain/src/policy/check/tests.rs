@@ -164,13 +164,15 @@ fn everybody_can_be_paid_only_within_a_limit_over_time() {
 
 #[test]
 fn an_officer_can_lower_what_upkeep_may_cost_and_not_raise_it() {
-    let with = |account: u128, cap: u128, per_day: u128| {
-        let cap = Amount::new(cap);
+    let with = |account: u128, max_fee: u128, per_day: u128| {
+        let max_fee = Amount::new(max_fee);
         let per_day = Amount::new(per_day);
         let mut policy = sound();
-        policy.upkeep =
-            [(ETH.network(), Upkeep { account: AccountId(id(account)), cap, per_day, node: None })]
-                .into();
+        policy.upkeep = [(
+            ETH.network(),
+            Upkeep { account: AccountId(id(account)), max_fee, per_day, node: None },
+        )]
+        .into();
         policy
     };
     let old = with(1, 10, 100);
@@ -190,12 +192,12 @@ fn an_officer_can_lower_what_upkeep_may_cost_and_not_raise_it() {
 fn an_officer_can_only_drop_peers_of_our_node() {
     let with = |funding: &str, peers: &[&str]| {
         let account = AccountId(id(1));
-        let cap = Amount::new(10);
+        let max_fee = Amount::new(10);
         let per_day = Amount::new(100);
         let peers = peers.iter().map(|peer| address(peer)).collect();
         let node = Some(OwnNode { funding: address(funding), peers });
         let mut policy = sound();
-        policy.upkeep = [(Network::LIGHTNING, Upkeep { account, cap, per_day, node })].into();
+        policy.upkeep = [(Network::LIGHTNING, Upkeep { account, max_fee, per_day, node })].into();
         policy
     };
     let old = with("bc1qours", &["02aa", "02bb"]);

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 pub(in crate::policy) const BUILT_IN_RULES: [EffectKind; 5] = [
     EffectKind::Permit,
     EffectKind::Allowlist,
-    EffectKind::FeeCap,
+    EffectKind::MaxFee,
     EffectKind::Approvals,
     EffectKind::MakerNotChecker,
 ];
@@ -86,12 +86,12 @@ impl Evaluation<'_> {
         let limits_all_fees = |verdict: &RuleVerdict| {
             let is_rule = |rule: &&PolicyRule| rule.id == verdict.rule;
             let rule = self.policy.rules.iter().find(is_rule);
-            verdict.kind == EffectKind::FeeCap
+            verdict.kind == EffectKind::MaxFee
                 && rule.is_some_and(|rule| self.policy.is_for_all_classes(&rule.scope))
         };
-        let fee_cap = if verdicts.iter().any(limits_all_fees) {
+        let max_fee = if verdicts.iter().any(limits_all_fees) {
             RuleAnswer::pass("a rule limits the fee")
-        } else if has_rule(EffectKind::FeeCap) {
+        } else if has_rule(EffectKind::MaxFee) {
             RuleAnswer::refuse("only rules for some classes of clients limit the fee")
         } else {
             RuleAnswer::refuse("no rule limits what may be offered to the network")
@@ -113,7 +113,7 @@ impl Evaluation<'_> {
         let answers = [
             (EffectKind::Permit, permit),
             (EffectKind::Allowlist, self.allowlist_answer()),
-            (EffectKind::FeeCap, fee_cap),
+            (EffectKind::MaxFee, max_fee),
             (EffectKind::Approvals, approvals),
             (EffectKind::MakerNotChecker, maker_not_checker),
         ];

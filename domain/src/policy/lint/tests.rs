@@ -59,7 +59,7 @@ fn a_rule_that_can_never_fire_is_found() {
         (elsewhere, RuleEffect::Forbid),
         (only(ETH), RuleEffect::Delay(Delay { seconds: 60 })),
         (only(LTC), ceiling(ETH, 1)),
-        (only(LTC), RuleEffect::FeeCap(FeeCap { asset: ETH, max: Amount::new(1) })),
+        (only(LTC), RuleEffect::MaxFee(MaxFee { asset: ETH, max: Amount::new(1) })),
     ] {
         let policy = clean([scoped("x-never", scope, demand)]);
         finds(&policy, "x-never", FindingKind::CanNeverFire);

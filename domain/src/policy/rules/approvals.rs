@@ -99,7 +99,7 @@ mod tests {
         let more = scoped("x-retail", scope.clone(), Approvals { require });
         input.passes(&policy([more]));
         // The only rules of `inputs` that ask for approvals, and that limit this payment's fee.
-        for (index, refused) in [(1, "approvals"), (2, "fee-cap")] {
+        for (index, refused) in [(1, "approvals"), (2, "max-fee")] {
             let mut only_retail = policy([]);
             only_retail.rules[index].scope = scope.clone();
             input.is_refused(&only_retail, refused);

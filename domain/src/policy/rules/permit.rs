@@ -44,8 +44,8 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         };
         let has_rule =
             |kind| policy.rules.iter().filter(reaches).any(|other| other.demand.kind() == kind);
-        let has_fee_cap = policy.rules.iter().filter(reaches).any(|other| {
-            matches!(&other.demand, RuleEffect::FeeCap(cap) if cap.asset == asset.network().native_asset())
+        let has_max_fee = policy.rules.iter().filter(reaches).any(|other| {
+            matches!(&other.demand, RuleEffect::MaxFee(max_fee) if max_fee.asset == asset.network().native_asset())
         });
         // Several networks can move the same coins, so the settings of each one with a destination count.
         let pays = |network: &Network| network.holds(asset) && fits(&rule.scope.networks, network);
@@ -60,7 +60,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
             reasons
                 .push(format!("no rule{whose} asks for approvals of {asset}, so none can be paid"));
         }
-        if !has_fee_cap {
+        if !has_max_fee {
             reasons.push(format!("no rule{whose} limits the fee of {asset}, so none can be paid"));
         }
         for network in networks {

@@ -62,8 +62,8 @@ pub(in crate::policy) fn observers(count: u8) -> RuleEffect {
     RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), max_age_s: DAY })
 }
 
-pub(in crate::policy) fn fee_cap(id: &str, asset: Asset, max: u128) -> PolicyRule {
-    rule(id, FeeCap { asset, max: Amount::new(max) })
+pub(in crate::policy) fn max_fee(id: &str, asset: Asset, max: u128) -> PolicyRule {
+    rule(id, MaxFee { asset, max: Amount::new(max) })
 }
 
 /// Permits everything, asks for 2 approvals of the desk, and limits fees to 10.
@@ -77,8 +77,8 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
     let rules = [
         rule("a-permit", RuleEffect::Permit),
         rule("b-desk", Approvals { require: vec![ask(2, "desk")] }),
-        fee_cap("c-fee", LTC, 10),
-        fee_cap("d-gas", ETH, 10),
+        max_fee("c-fee", LTC, 10),
+        max_fee("d-gas", ETH, 10),
     ];
     Policy {
         version: 3,
@@ -161,7 +161,7 @@ impl TestTransfer {
                 to_contract: false,
                 reference: None,
                 fees_from: AccountId(id(2)),
-                fee_cap: Amount::new(10),
+                max_fee: Amount::new(10),
             },
             maker: PersonId(id(MAKER)),
             class: None,

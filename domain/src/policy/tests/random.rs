@@ -61,7 +61,7 @@ fn demand() -> impl Strategy<Value = RuleEffect> {
             days, from_minute: from * 360, to_minute: to * 360,
         })),
         1 => (1..5_u64).prop_map(|seconds| RuleEffect::Delay(Delay { seconds })),
-        2 => (assets(), 5..15_u128).prop_map(|(asset, max)| RuleEffect::FeeCap(FeeCap {
+        2 => (assets(), 5..15_u128).prop_map(|(asset, max)| RuleEffect::MaxFee(MaxFee {
             asset, max: Amount::new(max),
         })),
         1 => (assets(), 1..200_u128).prop_map(|(asset, max)| ceiling(asset, max)),
@@ -145,7 +145,7 @@ pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
                 input.before(n, at(hour * 3_600), amount, value);
             }
             input.intent.amount = Amount::new(amount);
-            input.intent.fee_cap = Amount::new(fee);
+            input.intent.max_fee = Amount::new(fee);
             let to = if bank { "rltc1qbank" } else { "rltc1qexchange" };
             input.intent.destination = address(to);
             if eth {

@@ -159,7 +159,7 @@ impl Policy {
     fn upkeep_tightens(&self, old: &Self) -> Result<(), Refusal> {
         let costs_more = |(network, now): (&Network, &Upkeep)| {
             old.upkeep.get(network).is_none_or(|was| {
-                now.account != was.account || now.cap > was.cap || now.per_day > was.per_day
+                now.account != was.account || now.max_fee > was.max_fee || now.per_day > was.per_day
             })
         };
         if self.upkeep.iter().any(costs_more) {
@@ -189,7 +189,7 @@ impl Policy {
         // Transfers were refused if nobody was asked about them, or if nothing limited their fee. The first rule that
         // does this could let them pass.
         let is_like = |old: &PolicyRule| match (&old.demand, &new.demand) {
-            (RuleEffect::FeeCap(old), RuleEffect::FeeCap(new)) => old.asset == new.asset,
+            (RuleEffect::MaxFee(old), RuleEffect::MaxFee(new)) => old.asset == new.asset,
             (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
         };
         let mut old_rules = self.rules.iter().filter(|old| old.scope.covers(&new.scope));

@@ -71,10 +71,10 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.cancellation_fees.extend([(ETH.network(), Amount::new(4))]),
         |p| p.rules.push(rule("z-no", RuleEffect::Forbid)),
         |p| p.rules.push(rule("z-more", Approvals { require: vec![ask(1, "board")] })),
-        |p| p.rules.push(fee_cap("z-fee", LTC, 5)),
+        |p| p.rules.push(max_fee("z-fee", LTC, 5)),
         |p| p.rules.retain(|rule| rule.id != label("a-permit")),
         |p| put(p, "b-desk", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
-        |p| put(p, "c-fee", FeeCap { asset: LTC, max: Amount::new(9) }),
+        |p| put(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(9) }),
         |p| max(p, 499, DAY),
         |p| max(p, 500, 2 * DAY),
         |p| hours(p, &[Day::Monday], 60, 120),
@@ -112,13 +112,13 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.cancellation_fees.extend([(LTC.network(), Amount::new(1))]),
         |p| p.confirmations.clear(),
         |p| p.rules.push(rule("z-permit", RuleEffect::Permit)),
-        |p| p.rules.push(fee_cap("z-fee", Network::BITCOIN.native_asset(), 5)),
+        |p| p.rules.push(max_fee("z-fee", Network::BITCOIN.native_asset(), 5)),
         |p| p.rules.retain(|rule| rule.id != label("i-day")),
         |p| p.rules[0].scope.assets = BTreeSet::from([LTC]),
         |p| put(p, "b-desk", Approvals { require: vec![ask(1, "desk"), ask(3, "board")] }),
         |p| put(p, "b-desk", Approvals { require: vec![ask(4, "board")] }),
-        |p| put(p, "c-fee", FeeCap { asset: LTC, max: Amount::new(11) }),
-        |p| put(p, "c-fee", FeeCap { asset: ETH, max: Amount::new(1) }),
+        |p| put(p, "c-fee", MaxFee { asset: LTC, max: Amount::new(11) }),
+        |p| put(p, "c-fee", MaxFee { asset: ETH, max: Amount::new(1) }),
         |p| max(p, 501, DAY),
         |p| max(p, 500, DAY - 1),
         |p| hours(p, &[Day::Monday], 599, 601),
@@ -256,7 +256,7 @@ fn shrink(demand: &mut RuleEffect) {
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);
         }
-        RuleEffect::FeeCap(FeeCap { max, .. })
+        RuleEffect::MaxFee(MaxFee { max, .. })
         | RuleEffect::WalletCeiling(WalletCeiling { max, .. }) => {
             less(max);
         }

@@ -136,9 +136,9 @@ fn cancellation(state: &State, id: TransferId) -> Message {
     let Some((policy, request)) = state.policy().ok().zip(state.transfer(id).request()) else {
         return message;
     };
-    let approved = request.intent.fee_cap;
+    let approved = request.intent.max_fee;
     let native = request.intent.network().native_asset();
-    let most = policy.cancellation_cap(&request.intent);
+    let most = policy.max_cancellation_fee(&request.intent);
     let excess =
         phrase!("the institution pays what is above {}", quantity(state, approved, native));
     message

@@ -13,7 +13,7 @@ mod key_ceremony;
 mod people;
 mod policy_change;
 mod prove_reserves;
-mod raise_fee_cap;
+mod raise_max_fee;
 mod release_key;
 mod release_signer;
 mod rename;
@@ -33,7 +33,7 @@ pub use confirm_on_chain::ConfirmOnChain;
 pub use credit_difference::CreditDifference;
 pub use key_ceremony::KeyCeremony;
 pub use prove_reserves::ProveReserves;
-pub use raise_fee_cap::RaiseFeeCap;
+pub use raise_max_fee::RaiseMaxFee;
 pub use release_key::ReleaseKey;
 pub use release_signer::ReleaseSigner;
 pub use rename::Rename;
@@ -127,7 +127,7 @@ proposal_kinds! {
     "people" = People(PeopleChange), [Administrator, Initiator, Officer] => people;
     "unfreeze" = Unfreeze(Unfreeze), [Officer, Initiator] => release;
     "release-key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
-    "raise-fee-cap" = RaiseFeeCap(RaiseFeeCap), [Initiator] => release;
+    "raise-max-fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
     "abandon" = Abandon(Abandon), [Officer, Initiator] => release;
     // Officers may ask for the next two, because they learn first that a signer can't be trusted.
     "change-key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;

@@ -11,13 +11,13 @@ impl ProposalAction for Rotation {
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         self.execute(state, if_approved)?;
         let budget = state.budgets.get(&self.wallet).cloned().unwrap_or_default();
-        let Self { fee_cap, fee_total, .. } = *self;
-        if budget.left(fee_total) >= fee_cap {
+        let Self { max_fee, fee_total, .. } = *self;
+        if budget.left(fee_total) >= max_fee {
             return Ok(());
         }
         let reason = format!(
             "a total of {fee_total} for all sweeps doesn't cover the {} that earlier ones were \
-             authorised to cost, and {fee_cap} for another one",
+             authorised to cost, and {max_fee} for another one",
             budget.authorised()
         );
         ErrorCode::RotationInvalid.refuse(reason)
@@ -31,7 +31,7 @@ impl ProposalAction for Rotation {
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        let Self { wallet, successor, fees_from, fee_cap, fee_total } = *self;
+        let Self { wallet, successor, fees_from, max_fee, fee_total } = *self;
         let mut message = Message::default()
             .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
             .and(describe_wallet(state, names, wallet, "From wallet:"))
@@ -40,7 +40,7 @@ impl ProposalAction for Rotation {
             let fee = |amount| quantity(state, amount, holding.network.native_asset());
             let in_all = "for all of them together, earlier ones included";
             message = message
-                .field("Fee at most:", phrase!("{}, for each transaction", fee(fee_cap)))
+                .field("Fee at most:", phrase!("{}, for each transaction", fee(max_fee)))
                 .field("Fees in all:", phrase!("{} at most, {}", fee(fee_total), in_all));
         }
         let stays = "what is too little, because a transaction must bring 20 times its fee, or of a \
@@ -61,9 +61,9 @@ fn check_fees(state: &State, rotation: &Rotation, holding: &ActiveWallet) -> Res
         let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
         return ErrorCode::RotationInvalid.refuse(reason);
     }
-    if rotation.fee_cap.is_zero() {
+    if rotation.max_fee.is_zero() {
         return ErrorCode::RotationInvalid
-            .refuse("the fee cap is 0, but every network takes a fee");
+            .refuse("the max fee is 0, but every network takes a fee");
     }
     Ok(())
 }

@@ -86,7 +86,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .fields("Contract:", contract)
         .field("Known as:", known_as)
         .field("On:", intent.network())
-        .field("Fee at most:", quantity(state, intent.fee_cap, intent.network().native_asset()))
+        .field("Fee at most:", quantity(state, intent.max_fee, intent.network().native_asset()))
         .fields("Fee from:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
@@ -143,7 +143,7 @@ fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<P
 /// States the least amount that arrives, if the fee comes out of the amount.
 pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
     intent.includes_fee.then(|| {
-        let least = intent.amount_after_fee(intent.fee_cap).unwrap_or_default();
+        let least = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
         let least = quantity(state, least, intent.asset);
         phrase!("{} or more, because the fee comes out of the amount", least)
     })

@@ -12,8 +12,8 @@ use crate::{
 use uuid::Uuid;
 
 const QUESTION: ProposalId = ProposalId(Uuid::from_u128(77));
-/// The fee cap of the payment, and of a cancellation.
-const CAP: Amount = Amount::new(10);
+/// The max fee of the payment, and of a cancellation.
+const MAX_FEE: Amount = Amount::new(10);
 
 fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
     AttemptAuthorised {
@@ -38,7 +38,7 @@ fn cancel(number: u32, fee: u128) -> ReturnAuthorised {
 }
 
 fn add_return(returned: ReturnAuthorised) -> Command {
-    Command::Return { returned, cancellation_cap: CAP }
+    Command::Return { returned, max_cancellation_fee: MAX_FEE }
 }
 
 fn child(parent: u32, number: u32, fee: u128) -> ReturnAuthorised {
@@ -65,7 +65,7 @@ fn cancellation_approved() -> AbandonmentApproved {
     AbandonmentApproved { proposal: QUESTION }
 }
 
-/// A payment of 100 with a fee cap of 10 whose first attempt costs 4.
+/// A payment of 100 with a max fee of 10 whose first attempt costs 4.
 fn attempted() -> Vec<TransferEvent> {
     let intent = Intent {
         transfer: TransferId(Uuid::from_u128(3)),
@@ -81,7 +81,7 @@ fn attempted() -> Vec<TransferEvent> {
         to_contract: false,
         reference: None,
         fees_from: crate::AccountId(Uuid::from_u128(4)),
-        fee_cap: CAP,
+        max_fee: MAX_FEE,
     };
     vec![requested_by_maker(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]
 }
@@ -98,11 +98,11 @@ fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<Transfer
 }
 
 #[test]
-fn a_replacement_outbids_all_that_it_replaces_within_the_cap() {
+fn a_replacement_outbids_all_that_it_replaces_within_the_max_fee() {
     let next = |number, fee| Command::Authorise(attempt(number, fee));
     assert_eq!(when_stuck(next(2, 4), vec![]), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 5), vec![]), Err(ErrorCode::AttemptState));
-    assert_eq!(when_stuck(next(2, 11), vec![]), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(next(2, 11), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(next(2, 5), vec![]), Ok(vec![attempt(2, 5).into()]));
     let twice = || vec![attempt(2, 5).into(), signed(2).into()];
     assert_eq!(when_stuck(next(3, 5), twice()), Err(ErrorCode::AttemptState));
@@ -126,7 +126,7 @@ fn any_signed_attempt_can_be_confirmed_with_its_own_id_and_fee() {
         assert_eq!(when_stuck(confirm(number, fee), both()), Ok(vec![expected.into()]));
     }
     // It must have its own fee and its own id.
-    assert_eq!(when_stuck(confirm(1, 5), both()), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(confirm(1, 5), both()), Err(ErrorCode::MaxFee));
     let mut other = confirmed(1, None, 4);
     other.transaction = "id2".into();
     assert_eq!(when_stuck(Command::Confirm(other), both()), Err(ErrorCode::AttemptState));
@@ -162,8 +162,8 @@ fn a_signed_payment_is_cancelled_by_its_quorum_only() {
     assert_eq!(when_stuck(command(5), vec![]), Err(ErrorCode::TransferState));
     let agreed = || vec![cancellation_approved().into()];
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
-    // It must cost more than the payment, and no more than the cap.
-    for (fee, rule) in [(4, ErrorCode::AttemptState), (11, ErrorCode::FeeCap)] {
+    // It must cost more than the payment, and no more than the max fee.
+    for (fee, rule) in [(4, ErrorCode::AttemptState), (11, ErrorCode::MaxFee)] {
         assert_eq!(when_stuck(command(fee), agreed()), Err(rule));
     }
     // After that, no payment can follow.
@@ -176,7 +176,7 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
     let cancelled = || vec![cancellation_approved().into(), cancel(2, 5).into(), signed(2).into()];
     let end = |number, fee| Command::Abandon(abandoned(number, fee));
     assert_eq!(when_stuck(end(2, 5), cancelled()), Ok(vec![abandoned(2, 5).into()]));
-    assert_eq!(when_stuck(end(2, 6), cancelled()), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(end(2, 6), cancelled()), Err(ErrorCode::MaxFee));
     // A payment is not a cancellation, and the reverse.
     assert_eq!(when_stuck(end(1, 4), cancelled()), Err(ErrorCode::AttemptState));
     let confirm = |number| Command::Confirm(confirmed(number, None, 4));
@@ -189,10 +189,10 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
 }
 
 #[test]
-fn a_child_and_its_parent_share_the_fee_cap() {
+fn a_child_and_its_parent_share_the_max_fee() {
     let command = add_return;
     assert_eq!(when_stuck(command(child(1, 2, 6)), vec![]), Ok(vec![child(1, 2, 6).into()]));
-    assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
     // Only a signed payment can have a child.
     assert_eq!(when_stuck(command(child(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
     let with_child = || vec![child(1, 2, 3).into(), signed(2).into()];
@@ -212,28 +212,28 @@ fn a_payment_is_confirmed_together_with_its_child() {
     let confirm = |child, fee| Command::Confirm(confirmed(1, child, fee));
     assert_eq!(when_stuck(confirm(None, 4), with_child()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(confirm(Some(3), 4), with_child()), Err(ErrorCode::AttemptState));
-    assert_eq!(when_stuck(confirm(Some(2), 8), with_child()), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(confirm(Some(2), 8), with_child()), Err(ErrorCode::MaxFee));
     assert_eq!(
         when_stuck(confirm(Some(2), 7), with_child()),
         Ok(vec![confirmed(1, Some(2), 7).into()])
     );
 }
 
-/// The first cap is remembered.
+/// The first max fee is remembered.
 #[test]
-fn a_raised_fee_cap_applies_at_once() {
-    let raise = |fee_cap| FeeCapRaised { proposal: QUESTION, fee_cap: Amount::new(fee_cap) };
-    let command = |fee_cap| Command::RaiseFeeCap(raise(fee_cap));
-    assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::FeeCap));
+fn a_raised_max_fee_applies_at_once() {
+    let raise = |max_fee| MaxFeeRaised { proposal: QUESTION, max_fee: Amount::new(max_fee) };
+    let command = |max_fee| Command::RaiseMaxFee(raise(max_fee));
+    assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(command(20), vec![]), Ok(vec![raise(20).into()]));
     let next = || Command::Authorise(attempt(2, 11));
-    assert_eq!(when_stuck(next(), vec![]), Err(ErrorCode::FeeCap));
+    assert_eq!(when_stuck(next(), vec![]), Err(ErrorCode::MaxFee));
     let raised = || vec![raise(20).into()];
     assert_eq!(when_stuck(next(), raised()), Ok(vec![attempt(2, 11).into()]));
     let given = given::<Transfer>(stuck(raised()));
     let request = given.is().request().expect("an open transfer");
     assert_eq!(
-        (request.intent.fee_cap, request.approved().fee_cap),
+        (request.intent.max_fee, request.approved().max_fee),
         (Amount::new(20), Amount::new(10))
     );
 }

@@ -351,7 +351,7 @@ impl CustodyStory {
 }
 
 fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Option<String> {
-    let Rotation { wallet, successor, fees_from, fee_cap, fee_total } = &approved.rotation;
+    let Rotation { wallet, successor, fees_from, max_fee, fee_total } = &approved.rotation;
     let holding = narrator.state.wallets.get(successor)?.active().ok()?;
     let key = narrator.state.keys.get(&holding.key).and_then(|key| key.existing().ok());
     Some(format!(
@@ -363,7 +363,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
         approved.proposal,
         holding.key,
         listed(key.map(ActiveKey::signers).unwrap_or_default()),
-        narrator.quantity(*fee_cap, holding.network.native_asset()),
+        narrator.quantity(*max_fee, holding.network.native_asset()),
         narrator.quantity(*fee_total, holding.network.native_asset())
     ))
 }

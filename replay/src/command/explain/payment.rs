@@ -68,9 +68,12 @@ impl PaymentNarrator<'_> {
             TransferEvent::AttemptBroadcast(broadcast) => {
                 format!("According to the server, a node accepted attempt {}.", broadcast.attempt)
             }
-            TransferEvent::FeeCapRaised(raised) => {
-                let cap = self.fee(raised.fee_cap);
-                format!("Its quorum raised the highest fee to {cap}: proposal {}.", raised.proposal)
+            TransferEvent::MaxFeeRaised(raised) => {
+                let max_fee = self.fee(raised.max_fee);
+                format!(
+                    "Its quorum raised the highest fee to {max_fee}: proposal {}.",
+                    raised.proposal
+                )
             }
             TransferEvent::AbandonmentApproved(approved) => format!(
                 "Its quorum wants the transfer cancelled on the blockchain: proposal {}.",
@@ -134,7 +137,7 @@ impl PaymentNarrator<'_> {
             format!(
                 "Account {} pays the fee, at most {}.",
                 intent.fees_from,
-                self.fee(intent.fee_cap)
+                self.fee(intent.max_fee)
             ),
         ];
         if let Some(call) = &intent.call {
@@ -187,8 +190,8 @@ impl PaymentNarrator<'_> {
             let amount = self.narrator.quantity(*amount, self.intent.asset);
             format!("Transfer {transfer} pays {amount} to {destination}.")
         };
-        let cap = self.fee(formed.intent.fee_cap);
-        let heading = format!("The server pays these with one transaction, for at most {cap}.");
+        let max_fee = self.fee(formed.intent.max_fee);
+        let heading = format!("The server pays these with one transaction, for at most {max_fee}.");
         with_details(heading, formed.payouts.iter().map(payout))
     }
 

@@ -206,7 +206,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::AttemptSigned(_)
         | TransferEvent::AttemptFound(_)
         | TransferEvent::ReturnAuthorised(_)
-        | TransferEvent::FeeCapRaised(_)
+        | TransferEvent::MaxFeeRaised(_)
         | TransferEvent::AbandonmentApproved(_)
         | TransferEvent::AttemptRefused(_)
         | TransferEvent::PartiallySigned(_)

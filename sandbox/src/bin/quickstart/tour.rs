@@ -106,12 +106,12 @@ fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payme
     let custody = desk.custody(network);
     desk.label_wallet(&custody, &format!("Hot {}", network.symbol()));
     desk.label_client(&custody, client);
-    let (deposited, amount, fee_cap) = amounts(network);
+    let (deposited, amount, max_fee) = amounts(network);
     strongroom.deposit(&custody, deposited);
     let deposited = native_amount(network, deposited);
     show("deposited", &format!("{deposited} for {client}, at {}", custody.address));
 
-    let payment = Payment { custody, destination, amount, fee_cap };
+    let payment = Payment { custody, destination, amount, max_fee };
     let transaction = strongroom.withdraw(&payment)["transaction"].take();
     let txid = text(&transaction, "txid");
     assert!(strongroom.node_knows(network, &txid), "the node must know {txid}");
@@ -187,11 +187,11 @@ fn over_lightning(strongroom: &mut Deployment) -> String {
     desk.label_wallet(&custody, "Lightning");
     desk.label_client(&custody, "Harbour Exchange");
     desk.allow(&[(network, nodes.payee.id())]);
-    let (deposited, amount, fee_cap) = amounts(network);
+    let (deposited, amount, max_fee) = amounts(network);
     strongroom.deposit(&custody, deposited);
     show("deposited", &format!("{} for Harbour Exchange", native_amount(network, deposited)));
 
-    let payment = Payment { custody, destination: nodes.invoice(amount), amount, fee_cap };
+    let payment = Payment { custody, destination: nodes.invoice(amount), amount, max_fee };
     let transaction = strongroom.withdraw(&payment)["transaction"].take();
     assert_eq!(nodes.received(&payment.destination), amount, "the payee must have the money");
     let preimage = text(&transaction, "block_hash");

@@ -15,13 +15,13 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
     let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let pay = format!(
         "requestTransfer(idempotencyKey: \"k\", account: {}, wallet: {}, asset: {}, amount: {}, \
-         destination: {}, feeCap: {}) {{ transaction }}",
+         destination: {}, maxFee: {}) {{ transaction }}",
         pay["account"],
         pay["wallet"],
         pay["asset"],
         pay["amount"],
         pay["destination"],
-        pay["fee_cap"]
+        pay["max_fee"]
     );
     let answer = format!(
         "answerProposal(idempotencyKey: \"k\", proposal: \"{ID}\", answer: \"approve\", \

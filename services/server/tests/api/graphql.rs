@@ -32,13 +32,13 @@ async fn reads_and_mutations_are_those_of_rest() {
         let request = payment(home.account, home.wallet, 5000, to);
         format!(
             "mutation {{ requestTransfer(idempotencyKey: \"{to}\", account: {}, wallet: {}, \
-             asset: {}, amount: {}, destination: {}, feeCap: {}) {{ transaction proposal }} }}",
+             asset: {}, amount: {}, destination: {}, maxFee: {}) {{ transaction proposal }} }}",
             request["account"],
             request["wallet"],
             request["asset"],
             request["amount"],
             request["destination"],
-            request["fee_cap"]
+            request["max_fee"]
         )
     };
     let response = server.graphql(&ian, &pay(&home.allowed)).await;

@@ -75,27 +75,27 @@ async fn a_used_reference_names_its_transfer() {
 
 /// This server has no node.
 #[tokio::test]
-async fn without_an_estimate_the_fee_cap_is_the_policys() {
+async fn without_an_estimate_the_max_fee_is_the_policys() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
-    let allowed = rules.find_map(|rule| rule.pointer("/demand/fee-cap/max")).unwrap();
+    let allowed = rules.find_map(|rule| rule.pointer("/demand/max-fee/max")).unwrap();
     let mut body = payout(&home);
-    body["fee_cap"] = Value::Null;
+    body["max_fee"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
-    assert_eq!(&preview.body["fee_cap"], allowed, "{preview:?}");
+    assert_eq!(&preview.body["max_fee"], allowed, "{preview:?}");
     assert!(preview.body["fee"].is_null() && preview.body["fee_unknown_reason"].is_string());
     let requested = server.post(&ian, "/transactions", "t", &body).await;
     let story = server.get(&ian, &format!("/transactions/{}", requested.text("transaction"))).await;
-    assert_eq!(&story.body["transaction"]["fee_cap"], allowed);
+    assert_eq!(&story.body["transaction"]["max_fee"], allowed);
     // If the fee comes out of a small amount, enough must be left for the payee.
     let mut small = payment(home.account, home.wallet, 50_000, &home.allowed);
-    small["fee_cap"] = Value::Null;
+    small["max_fee"] = Value::Null;
     small["includes_fee"] = json!(true);
     let preview = server.post(&ian, "/transactions/preview", "-", &small).await;
-    assert!(preview.text("fee_cap").parse::<u64>().unwrap() < 50_000, "{preview:?}");
+    assert!(preview.text("max_fee").parse::<u64>().unwrap() < 50_000, "{preview:?}");
     server.stop().await;
 }
 

@@ -22,7 +22,7 @@ async fn a_dry_run_decides_about_all_past_requests() {
                     [[rule]]\nid = \"nothing-large\"\npermit = true\n\
                     [[rule]]\nid = \"small\"\nover = \"0.005 litecoin-regtest/ltc\"\nforbid = true\n\
                     [[rule]]\nid = \"desk\"\napprovals = [\"2 of desk\"]\n\
-                    [[rule]]\nid = \"fees\"\nfee-cap = { max = \"0.001 litecoin-regtest/ltc\" }\n";
+                    [[rule]]\nid = \"fees\"\nmax-fee = { max = \"0.001 litecoin-regtest/ltc\" }\n";
     fs::write(&policy, proposed).unwrap();
     let policy = text(&policy);
     let config = home.server_config();

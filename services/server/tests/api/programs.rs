@@ -261,7 +261,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
     assert!(labelling["detail"].is_null(), "{labelling}");
     let mut expected = Vec::new();
     for (field, ordered, answer) in [
-        ("fee_cap", Value::Null, "approve"),
+        ("max_fee", Value::Null, "approve"),
         ("amount", json!("1000"), "decline"),
         ("account", json!(proxied.other_account), "decline"),
         ("destination", json!(proxied.home.stranger), "decline"),

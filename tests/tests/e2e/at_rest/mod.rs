@@ -33,9 +33,9 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
         [NETWORK, SOLANA].map(|network| strongroom.outside_address(network));
     strongroom.desk.allow(&[(NETWORK, destination.clone()), (SOLANA, on_solana.clone())]);
     let custody = strongroom.desk.custody(NETWORK);
-    let (deposit, _, fee_cap) = amounts(NETWORK);
+    let (deposit, _, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody, destination, amount: deposit / 10, fee_cap };
+    let payment = Payment { custody, destination, amount: deposit / 10, max_fee };
     strongroom.withdraw(&payment);
 
     // All three holders encrypt their files with Vault, each with its own key.
@@ -83,9 +83,9 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
         key["state"] == "active" && key["proof"] != "awaited"
     });
     let custody = strongroom.desk.custody_with(key, SOLANA);
-    let (deposit, amount, fee_cap) = amounts(SOLANA);
+    let (deposit, amount, max_fee) = amounts(SOLANA);
     strongroom.deposit(&custody, deposit);
-    strongroom.withdraw(&Payment { custody, destination: on_solana.clone(), amount, fee_cap });
+    strongroom.withdraw(&Payment { custody, destination: on_solana.clone(), amount, max_fee });
     assert_eq!(strongroom.networks.solana().balance(&on_solana), amount);
     strongroom.audit_and_stop();
 }

@@ -33,12 +33,12 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
 
     let decimals = |units| Amount::new(units).with_decimals(NETWORK.decimals());
     let form = format!(
-        "/withdrawals/new?key=k&account={}&wallet={}&destination={}&amount={}&fee_cap={}",
+        "/withdrawals/new?key=k&account={}&wallet={}&destination={}&amount={}&max_fee={}",
         payment.custody.account,
         payment.custody.wallet,
         payment.destination,
         decimals(payment.amount),
-        decimals(payment.fee_cap),
+        decimals(payment.max_fee),
     );
     browser.goto(&strongroom.server.page(&form));
     browser.assert_fits();

@@ -145,7 +145,7 @@ fn wallet(strongroom: &Deployment, holders: &[&str]) -> (String, String) {
 fn plan(path: &Path, fee_account: &str, successors: &[(&str, &str)]) -> String {
     let entry = |(wallet, successor): &(&str, &str)| {
         json!({"wallet": wallet, "successor": successor, "fees_from": fee_account,
-            "fee_cap": "500000"})
+            "max_fee": "500000"})
     };
     let plan: Vec<Value> = successors.iter().map(entry).collect();
     std::fs::write(path, serde_json::to_vec(&plan).unwrap()).unwrap();
@@ -168,11 +168,11 @@ fn one_wallet_or_all_of_a_signer_are_given_up_by_commands() {
     let to_itself = ["wallet", "rotate", &second, "--successor", &second, "--fees-from", &account];
     refused(
         &strongroom,
-        &[&to_itself[..], &["--fee-cap", "500000"]].concat(),
+        &[&to_itself[..], &["--max-fee", "500000"]].concat(),
         &["rotation-invalid"],
     );
     let to_safe = ["wallet", "rotate", &second, "--successor", &safe, "--fees-from", &account];
-    agreed(&strongroom, &[&to_safe[..], &["--fee-cap", "500000"]].concat());
+    agreed(&strongroom, &[&to_safe[..], &["--max-fee", "500000"]].concat());
     retired(&strongroom, &second_key);
 
     let path = strongroom.root.join("plan.json");

@@ -184,7 +184,7 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     let request = json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1,
         "participants": signers.ids() });
     let cold = desk.custody_in(Tier::Cold, signers.key(&request, &["active"]), ETHEREUM);
-    let (deposit, amount, fee_cap) = amounts(ETHEREUM);
+    let (deposit, amount, max_fee) = amounts(ETHEREUM);
     strongroom.deposit(&cold, deposit);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
@@ -193,7 +193,7 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     strongroom.deposit_token(&in_token, &contract, 5_000_000);
     let destination = strongroom.allowlisted_address(ETHEREUM);
 
-    let ether = Payment { custody: cold, destination, amount, fee_cap };
+    let ether = Payment { custody: cold, destination, amount, max_fee };
     let first = desk.start_withdrawal(&ether);
     let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
     let answer = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
@@ -219,7 +219,7 @@ fn custodians_read_a_call_before_its_allowance() {
     let key =
         json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1, "participants": signers.ids() });
     let cold = desk.custody_in(Tier::Cold, signers.key(&key, &["active"]), ETHEREUM);
-    let (deposit, _, fee_cap) = amounts(ETHEREUM);
+    let (deposit, _, max_fee) = amounts(ETHEREUM);
     strongroom.deposit(&cold, deposit);
     desk.keep_up(&cold);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
@@ -238,7 +238,7 @@ fn custodians_read_a_call_before_its_allowance() {
     desk.enact(policy);
 
     let mut request =
-        desk.request_token(&Payment { custody, destination, amount: 2_000_000, fee_cap }, token);
+        desk.request_token(&Payment { custody, destination, amount: 2_000_000, max_fee }, token);
     request["call"] = json!({ "function": "swap", "values": { "least": "7" } });
     desk.post_and_approve("/transactions", &request);
     let mut visits = Vec::new();

@@ -13,7 +13,7 @@ use strongroom_domain::{AddressPath, Amount, Branch, Bytes, Intent, Network, Spe
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{
     TestWallet,
-    wallet::{AMOUNT, CHANGE, COIN, FEE, FEE_CAP, GAS_PRICE, point, strange_address},
+    wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, strange_address},
 };
 
 use super::catalogue::answers;
@@ -79,7 +79,9 @@ fn on_coins() -> Vec<(&'static str, Bent)> {
             let key = |path| if path == CHANGE { stranger } else { c.key_of(path) };
             (c.psbt_with(i, coin, FEE, key), FEE)
         }),
-        ("coins-fee-above-cap-stated-below-it", |c, i, coin| (c.psbt(i, coin, FEE_CAP + 1), FEE)),
+        ("coins-fee-above-max-fee-stated-below-it", |c, i, coin| {
+            (c.psbt(i, coin, MAX_FEE + 1), FEE)
+        }),
         ("coins-all-change-as-fee", |c, i, coin| (c.psbt(i, coin, COIN - AMOUNT), FEE)),
         ("coins-another-fee-than-stated", |c, i, coin| (c.psbt(i, coin, FEE), FEE + 1)),
         ("coins-another-coin-than-reserved", |c, i, coin| {
@@ -186,7 +188,7 @@ fn on_accounts() -> Vec<(&'static str, Twist)> {
             raw.data = hex::decode("d0e30db0").unwrap();
         }),
         ("account-gas-for-more-than-payment", |raw| raw.gas = 21_001),
-        ("account-fee-above-cap", |raw| raw.gas_price = 10_000_000_000_000),
+        ("account-fee-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
         ("account-another-fee-than-stated", |raw| raw.gas_price -= 1),
     ]
 }

@@ -9,7 +9,7 @@ use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_bat
 use strongroom_domain_testkit::names::{OLA, clock};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{CHANGE, COIN, FEE, FEE_CAP, TransferRequest, strange_address},
+    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, strange_address},
 };
 use uuid::Uuid;
 
@@ -74,7 +74,7 @@ fn a_batch_pays_exactly_its_members() {
         ("batch-with-an-output-more", FEE, |payouts| {
             payouts.push(BatchPayout { amount: Amount::new(1_000), ..payouts[0].clone() });
         }),
-        ("batch-costs-more-than-stated", 2 * FEE_CAP, |_| ()),
+        ("batch-costs-more-than-stated", 2 * MAX_FEE, |_| ()),
     ];
     for (case, fee, bend) in cases {
         let batch =

@@ -89,9 +89,11 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
         let id = format!("erc20:0x{TOKEN_CONTRACT}").parse().unwrap();
         let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(token(), usdc);
-        let cap = Amount::new(ETHER / 1_000);
+        let max_fee = Amount::new(ETHER / 1_000);
         let per_day = Amount::new(ETHER);
-        policy.upkeep.insert(NETWORK, Upkeep { account: wallet.account, cap, per_day, node: None });
+        policy
+            .upkeep
+            .insert(NETWORK, Upkeep { account: wallet.account, max_fee, per_day, node: None });
         let address = strange_address(NETWORK);
         let calls = vec![DEPOSIT.parse().unwrap()];
         policy.destinations.push(Destination {

@@ -16,7 +16,7 @@ use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{AddressPath, Amount, Bytes, Intent, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::wallet::{
-    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, FEE_CAP, point, strange_address,
+    AMOUNT, CHANGE, COIN, DEPOSIT, FEE, MAX_FEE, point, strange_address,
 };
 
 use super::catalogue::{answers, nothing_more};
@@ -64,8 +64,8 @@ fn on_both() -> Vec<(&'static str, Bent)> {
         ("cosigners-all-change-as-fee", |s, i, coin| {
             (s.over(&s.descriptor, i, std::slice::from_ref(coin), COIN - AMOUNT), FEE)
         }),
-        ("cosigners-fee-above-cap-stated-below-it", |s, i, coin| {
-            (s.over(&s.descriptor, i, std::slice::from_ref(coin), FEE_CAP + 1), FEE)
+        ("cosigners-fee-above-max-fee-stated-below-it", |s, i, coin| {
+            (s.over(&s.descriptor, i, std::slice::from_ref(coin), MAX_FEE + 1), FEE)
         }),
         ("cosigners-another-fee-than-stated", |s, i, coin| (s.honest(i, coin), FEE + 1)),
         ("cosigners-one-output-more", |s, i, coin| {

@@ -500,7 +500,7 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
         again!("intent-destination", |intent, _| {
             intent.destination = strange_address(Network::LITECOIN_REGTEST);
         }),
-        again!("intent-fee-cap", |intent, _| intent.fee_cap = Amount::new(1_000_000)),
+        again!("intent-max-fee", |intent, _| intent.max_fee = Amount::new(1_000_000)),
         again!("intent-asset", |intent, _| intent.asset = Network::LITECOIN.native_asset()),
         again!("intent-account", |intent, _| {
             intent.account = strongroom_domain::AccountId(Uuid::now_v7());

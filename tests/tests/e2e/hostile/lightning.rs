@@ -14,7 +14,7 @@ use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
-    Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, RuleEffect, Scope, Upkeep,
+    Destination, LimitPer, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect, Scope, Upkeep,
     Velocity, VelocityLimit, WalletCeiling,
 };
 use strongroom_domain::transfer::{InternalTransfer, Lapsed, MoveRequested};
@@ -50,7 +50,7 @@ const AMOUNT: u64 = 10_000;
 /// What the node may pay in a day.
 const A_DAY: u64 = 100_000;
 const FEE: Amount = Amount::new(100);
-const CAP: Amount = Amount::new(1_000);
+const MAX_FEE: Amount = Amount::new(1_000);
 /// How long an invoice is valid.
 const VALID_S: u64 = 3_600;
 
@@ -129,7 +129,7 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.id };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
     for (id, scope, demand) in [
-        ("fee-btc", Scope::default(), RuleEffect::FeeCap(FeeCap { asset: BTC, max: CAP })),
+        ("fee-btc", Scope::default(), RuleEffect::MaxFee(MaxFee { asset: BTC, max: MAX_FEE })),
         (
             "node-ceiling",
             Scope { wallets: [node.id].into(), ..Scope::default() },
@@ -143,9 +143,9 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     ] {
         policy.rules.push(PolicyRule { id: label(id), scope, demand });
     }
-    let per_day = Amount::new(10 * CAP.units());
+    let per_day = Amount::new(10 * MAX_FEE.units());
     let own = OwnNode { funding: funding.clone(), peers: [id(PEER)].into() };
-    let upkeep = Upkeep { account: vault.account, cap: CAP, per_day, node: Some(own) };
+    let upkeep = Upkeep { account: vault.account, max_fee: MAX_FEE, per_day, node: Some(own) };
     policy.upkeep.insert(NETWORK, upkeep);
 }
 
@@ -191,7 +191,8 @@ fn start() -> (Cluster, Node) {
 /// A payment of the institution out of one of its wallets, without an invoice.
 fn pays(from: &TestWallet, to: Address, amount: u128) -> Intent {
     let transfer = TransferId(Uuid::now_v7());
-    let intent = withdrawal_intent(transfer, from.account, from.id, BTC, to, amount, CAP.units());
+    let intent =
+        withdrawal_intent(transfer, from.account, from.id, BTC, to, amount, MAX_FEE.units());
     Intent { network: from.network, ..intent }
 }
 
@@ -289,7 +290,7 @@ const BENT: [(&str, Bend); 7] = [
     }),
     ("lightning-another-fee-than-stated", |order, (at, preimage)| {
         let invoice = invoice(at, PAYEE, AMOUNT, preimage);
-        order.act = GateAction::Pay { invoice, max_fee: CAP };
+        order.act = GateAction::Pay { invoice, max_fee: MAX_FEE };
     }),
     ("lightning-order-that-ends-after-its-invoice", |order, (at, _)| {
         order.start_before = at.plus_seconds(VALID_S + 1);

@@ -17,7 +17,7 @@ use strongroom_domain::{
     },
     key::Protocol,
     observation::{ChainFact, Observation, Observed, ObservedBy},
-    policy::{Cleared, Destination, FeeCap, PolicyRule, Scope},
+    policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
     proposal::{CreditDifference, ProveReserves, Subject, Withhold},
     reconciliation::{DifferenceFound, DifferenceKind, ReconciliationEvent},
     reserves::Proven,
@@ -61,7 +61,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     change_policy(&mut cluster.ledger, |policy| {
         let network = Network::TRON;
         let address = strange_address(network);
-        let fee_cap = FeeCap { asset: network.native_asset(), max: Amount::new(ETHER) };
+        let max_fee = MaxFee { asset: network.native_asset(), max: Amount::new(ETHER) };
         policy.destinations.push(Destination {
             network,
             address,
@@ -69,7 +69,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
             calls: Vec::new(),
         });
         policy.confirmations.insert(network, 3);
-        policy.rules.push(rule("fee-on-tron", fee_cap));
+        policy.rules.push(rule("fee-on-tron", max_fee));
     });
     // The wallets get their money before the policy demands observers.
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
@@ -336,7 +336,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         to_contract: false,
         reference: None,
         fees_from: tron.account,
-        fee_cap: Amount::new(2_000_000),
+        max_fee: Amount::new(2_000_000),
     };
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3_600);

@@ -31,7 +31,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
-    wallet::{FEE, FEE_CAP, TransferRequest, strange_address},
+    wallet::{FEE, MAX_FEE, TransferRequest, strange_address},
 };
 use uuid::Uuid;
 
@@ -102,7 +102,7 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
         question!("question-another-destination", |intent| {
             intent.destination = strange_address(Network::LITECOIN_REGTEST);
         }),
-        question!("question-another-fee-cap", |intent| intent.fee_cap = Amount::new(1)),
+        question!("question-another-max-fee", |intent| intent.max_fee = Amount::new(1)),
         question!("question-another-account", |intent| intent.account = AccountId(Uuid::now_v7())),
         question!("question-another-wallet", |intent| intent.wallet = WalletId(Uuid::now_v7())),
         question!("question-another-asset", |intent| intent.asset =
@@ -222,8 +222,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             force_attempt(f, c, &request, &coin);
             written(f, before)
         }),
-        ("power-attempt-above-its-fee-cap", |f, c| {
-            altered_attempt(f, c, |attempt| attempt.fee = Amount::new(FEE_CAP + 1))
+        ("power-attempt-above-its-max-fee", |f, c| {
+            altered_attempt(f, c, |attempt| attempt.fee = Amount::new(MAX_FEE + 1))
         }),
         ("power-attempt-by-non-members", |f, c| {
             altered_attempt(f, c, |attempt| {

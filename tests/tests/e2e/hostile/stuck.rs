@@ -18,7 +18,7 @@ use strongroom_domain_testkit::{TestLedger, names::clock};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{
-        AMOUNT, CHANGE, COIN, DEPOSIT, FEE, FEE_CAP, GAS_PRICE, TransferRequest, gas, point,
+        AMOUNT, CHANGE, COIN, DEPOSIT, FEE, GAS_PRICE, MAX_FEE, TransferRequest, gas, point,
         strange_address,
     },
 };
@@ -44,7 +44,7 @@ fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes
     // The fee rate is so low that the minimum decides: the replaced fee, and a satoshi for each of the
     // child's 111 virtual bytes.
     let replaced = Some(Amount::new(fee - 111));
-    let bid = FeeBump { rate: SatPerKvb(0), cap: Amount::new(u64::MAX.into()), replaced };
+    let bid = FeeBump { rate: SatPerKvb(0), max_fee: Amount::new(u64::MAX.into()), replaced };
     let made = utxo::child(&parent, &owns, to, |path| Some(c.key_of(path)), bid);
     made.unwrap().to_bytes()
 }
@@ -56,9 +56,9 @@ fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Utxo) -> Byte
 /// An honest cancellation of a payment of this UTXO, and its fee.
 pub(super) fn cancellation(c: &TestWallet, coin: &Utxo) -> (Bytes, u128) {
     let chain = utxo::Chain::for_network(c.network).unwrap();
-    let cap = Amount::new(FEE_CAP);
+    let max_fee = Amount::new(MAX_FEE);
     let replaced = Some(Amount::new(MORE));
-    let bid = FeeBump { rate: SatPerKvb(1_000), cap, replaced };
+    let bid = FeeBump { rate: SatPerKvb(1_000), max_fee, replaced };
     let key = |path| Some(c.key_of(path));
     let made = utxo::cancel(chain, std::slice::from_ref(coin), CHANGE, key, bid).unwrap();
     (made.to_bytes(), made.fee().unwrap().units())
@@ -90,8 +90,8 @@ fn replacements() -> Vec<(&'static str, Bent)> {
             other.outpoint.vout = 9;
             (c.psbt(&request.intent, &other, MORE), MORE)
         }),
-        ("replacement-above-fee-cap-stated-below-it", |c, request, coin| {
-            (c.psbt(&request.intent, coin, FEE_CAP + 1), FEE_CAP)
+        ("replacement-above-max-fee-stated-below-it", |c, request, coin| {
+            (c.psbt(&request.intent, coin, MAX_FEE + 1), MAX_FEE)
         }),
         ("replacement-that-returns-everything", |c, _, coin| cancellation(c, coin)),
     ]
@@ -117,7 +117,7 @@ fn children() -> Vec<(&'static str, Bent)> {
             (child_of(c, &c.psbt(&request.intent, coin, FEE + 1), CHANGE, FEE), FEE)
         }),
         ("child-that-costs-too-much-with-its-parent", |c, request, coin| {
-            let fee = FEE_CAP - FEE + 1;
+            let fee = MAX_FEE - FEE + 1;
             (child_of(c, &honest_parent(c, request, coin), CHANGE, fee), fee - 1)
         }),
         ("child-payment-that-is-called-child", |c, request, coin| {
@@ -193,8 +193,8 @@ fn signers_refuse_altered_utxo_replacements() {
         replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(2, unsigned, fee));
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &reply);
-        let honest = c.psbt(&request.intent, &coin, FEE_CAP);
-        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(3, honest, FEE_CAP));
+        let honest = c.psbt(&request.intent, &coin, MAX_FEE);
+        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(3, honest, MAX_FEE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
@@ -226,7 +226,7 @@ fn signers_refuse_children_that_pay_somebody() {
     }
     // The children above need change to spend, at the wallet's first address for change.
     assert_eq!(c.address(CHANGE), c.address(AddressPath { branch: Branch::Change, index: 0 }));
-    const { assert!(COIN > AMOUNT + FEE_CAP) };
+    const { assert!(COIN > AMOUNT + MAX_FEE) };
 }
 
 /// Changes fields of a payment from an account.
@@ -239,7 +239,7 @@ fn on_accounts() -> Vec<(&'static str, Twist)> {
         ("nonce-another-recipient", |raw| raw.to = vec![7; 20]),
         ("nonce-call-data", |raw| raw.data = vec![1]),
         ("nonce-gas-for-more-than-payment", |raw| raw.gas = 21_001),
-        ("nonce-fee-above-cap", |raw| raw.gas_price = 10_000_000_000_000),
+        ("nonce-fee-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
     ]
 }
 
@@ -312,7 +312,7 @@ fn cancellations_are_read_by(signer: usize) {
         ("cancel-to-stranger", |raw| raw.to = vec![7; 20]),
         ("cancel-with-another-account-nonce", |raw| raw.nonce += 1),
         ("cancel-with-call-data", |raw| raw.data = vec![1]),
-        ("cancel-above-fee-cap", |raw| raw.gas_price = 10_000_000_000_000),
+        ("cancel-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
         ("cancel-that-costs-something-else-than-stated", |raw| raw.gas_price += 1),
     ];
     for (name, twist) in cases {

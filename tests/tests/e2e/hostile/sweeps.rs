@@ -20,7 +20,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
-    wallet::{CHANGE, COIN, FEE, FEE_CAP, TransferRequest, strange_address},
+    wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, strange_address},
 };
 use uuid::Uuid;
 
@@ -33,9 +33,9 @@ use super::proofs::unproven;
 use super::rounds::SIGNERS;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-/// The fee cap of an honest sweep of one UTXO: less than a 21st of its value, because a sweep must
+/// The max fee of an honest sweep of one UTXO: less than a 21st of its value, because a sweep must
 /// deliver at least 20 times what it may cost.
-const SWEEP_CAP: u128 = 40_000;
+const SWEEP_MAX_FEE: u128 = 40_000;
 
 struct Wallets {
     /// The wallet whose key is rotated.
@@ -58,8 +58,8 @@ pub(super) fn rotation(old: &TestWallet, new: &TestWallet) -> Rotation {
         wallet: old.id,
         successor: new.id,
         fees_from: old.account,
-        fee_cap: Amount::new(FEE_CAP),
-        fee_total: Amount::new(10 * FEE_CAP),
+        max_fee: Amount::new(MAX_FEE),
+        fee_total: Amount::new(10 * MAX_FEE),
     }
 }
 
@@ -82,8 +82,8 @@ pub(super) fn sweep(
 ) -> MoveRequested {
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
-    let fee_cap = Amount::new(SWEEP_CAP);
-    let intent = Intent { amount: coin.amount, fee_cap, ..sweep_intent(old, &new.address(CHANGE)) };
+    let max_fee = Amount::new(SWEEP_MAX_FEE);
+    let intent = Intent { amount: coin.amount, max_fee, ..sweep_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
     let internal =
@@ -180,9 +180,9 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
             sweep.internal.to = wallets.other.id;
             sweep.intent.destination = wallets.other.address(CHANGE);
         }),
-        ("sweep-above-the-cap", |sweep, _| sweep.intent.fee_cap = Amount::new(FEE_CAP + 1)),
+        ("sweep-above-the-max-fee", |sweep, _| sweep.intent.max_fee = Amount::new(MAX_FEE + 1)),
         ("sweep-that-costs-more-than-a-twentieth", |sweep, _| {
-            sweep.intent.fee_cap = Amount::new(FEE_CAP);
+            sweep.intent.max_fee = Amount::new(MAX_FEE);
         }),
         ("sweep-at-a-clients-cost", |sweep, wallets| sweep.intent.account = wallets.other.account),
         ("sweep-of-more-than-there-is", |sweep, _| {
@@ -197,10 +197,10 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
         });
     }
     let with_low_total =
-        Rotation { fee_total: Amount::new(FEE_CAP), ..rotation(&wallets.old, &wallets.new) };
+        Rotation { fee_total: Amount::new(MAX_FEE), ..rotation(&wallets.old, &wallets.new) };
     cluster.rejects("sweep-above-the-total", |ledger| {
         rotate(ledger, with_low_total);
-        for _ in 0..FEE_CAP / SWEEP_CAP {
+        for _ in 0..MAX_FEE / SWEEP_MAX_FEE {
             let requested = another(ledger, &wallets);
             ledger.run(Command::RequestMove(requested));
         }
@@ -208,9 +208,9 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
         ledger.force_move(requested);
     });
     rotate(&mut cluster.ledger, with_low_total);
-    // A finished sweep counts with its fee, and a new one with its fee cap. After these, too little is
-    // left for another cap.
-    for _ in 0..=(FEE_CAP - SWEEP_CAP) / FEE {
+    // A finished sweep counts with its fee, and a new one with its max fee. After these, too little is
+    // left for another max fee.
+    for _ in 0..=(MAX_FEE - SWEEP_MAX_FEE) / FEE {
         finished(&mut cluster, &wallets);
     }
     cluster.rejects("sweep-of-dust-without-end", |ledger| {
@@ -302,9 +302,9 @@ fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
 fn remaining_funds_can_be_paid_to_the_successor() {
     let (mut cluster, wallets) = start();
     // A sweep may cost as much as the UTXOs are worth, so they are too small for one.
-    let fee_cap = Amount::new(COIN);
+    let max_fee = Amount::new(COIN);
     let fee_total = Amount::new(COIN);
-    let rotation = Rotation { fee_cap, fee_total, ..rotation(&wallets.old, &wallets.new) };
+    let rotation = Rotation { max_fee, fee_total, ..rotation(&wallets.old, &wallets.new) };
     rotate(&mut cluster.ledger, rotation);
     let Wallets { old, new, .. } = &wallets;
     let ledger = &mut cluster.ledger;

@@ -27,8 +27,8 @@ use super::rounds::{HOLDERS, SIGNERS};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const CLIENT: AddressPath = AddressPath::deposit(1);
-/// The fee cap of a transfer. A day's transfers may cost three times as much.
-const CAP: u128 = ETHER / 1_000;
+/// The max fee of a transfer. A day's transfers may cost three times as much.
+const MAX_FEE: u128 = ETHER / 1_000;
 const FEE: u128 = 21_000 * GAS_PRICE;
 
 fn token() -> Asset {
@@ -46,9 +46,11 @@ fn start() -> (Cluster, TestWallet, DepositId) {
         let id = "erc20:0x5FbDB2315678afecb367f032d93F642f64180aa3".parse().unwrap();
         let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(token(), usdc);
-        let cap = Amount::new(CAP);
-        let per_day = Amount::new(3 * CAP);
-        policy.upkeep.insert(NETWORK, Upkeep { account: wallet.account, cap, per_day, node: None });
+        let max_fee = Amount::new(MAX_FEE);
+        let per_day = Amount::new(3 * MAX_FEE);
+        policy
+            .upkeep
+            .insert(NETWORK, Upkeep { account: wallet.account, max_fee, per_day, node: None });
     });
     let deposit = receive(&mut cluster.ledger, &wallet);
     (cluster, wallet, deposit)
@@ -82,7 +84,7 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequest
         amount: Amount::new(ETHER / 2),
         includes_fee: true,
         destination: to,
-        fee_cap: Amount::new(CAP),
+        max_fee: Amount::new(MAX_FEE),
         ..wallet.intent()
     };
     let internal =
@@ -100,7 +102,7 @@ fn collected(wallet: &TestWallet) -> MoveRequested {
 fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> MoveRequested {
     let mut gas = requested(wallet, DEPOSIT, to);
     (gas.intent.transfer, gas.intent.includes_fee) = (transfer, false);
-    (gas.intent.amount, gas.intent.fee_cap) = (Amount::new(CAP / 2), Amount::new(CAP / 2));
+    (gas.intent.amount, gas.intent.max_fee) = (Amount::new(MAX_FEE / 2), Amount::new(MAX_FEE / 2));
     gas
 }
 
@@ -119,9 +121,9 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
     stops(&mut cluster, "upkeep-to-a-strangers-address", |_| {
         requested(&wallet, CLIENT, strange_address(NETWORK))
     });
-    stops(&mut cluster, "upkeep-above-the-cap", |_| {
+    stops(&mut cluster, "upkeep-above-the-max-fee", |_| {
         let mut dear = collected(&wallet);
-        dear.intent.fee_cap = Amount::new(CAP + 1);
+        dear.intent.max_fee = Amount::new(MAX_FEE + 1);
         dear
     });
     stops(&mut cluster, "upkeep-above-a-days-budget", |ledger| {

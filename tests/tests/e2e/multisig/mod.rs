@@ -214,7 +214,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         to_contract: false,
         reference: None,
         fees_from: id.parse().unwrap(),
-        fee_cap: amount(10_000),
+        max_fee: amount(10_000),
     };
     let change = AddressPath { branch: Branch::Change, index: 0 };
     let built = build(chain, &descriptor, &intent, &plan, change, |_| Some(whole.clone()));

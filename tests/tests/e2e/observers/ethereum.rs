@@ -155,9 +155,9 @@ impl ObservedWallet {
 
     fn count_requests(&self) {
         let Self { strongroom, custody, observer_node, .. } = self;
-        let (deposited, amount, fee_cap) = amounts(NETWORK);
+        let (deposited, amount, max_fee) = amounts(NETWORK);
         let destination = self.destination.clone();
-        let payment = Payment { custody: custody.clone(), destination, amount, fee_cap };
+        let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
         observer_node.count_requests(&format!("{IDLE_POLLS} idle polls"), || ());
         observer_node.count_requests("an empty block", || strongroom.networks.mine(NETWORK, 1));
         observer_node.count_requests(&format!("a deposit and its {FINAL} blocks"), || {
@@ -226,11 +226,11 @@ impl ObservedWallet {
 
     fn a_false_confirmation_raises_an_alarm(&mut self) {
         println!("the log calls a payment confirmed that no block has");
-        let (_, amount, fee_cap) = amounts(NETWORK);
+        let (_, amount, max_fee) = amounts(NETWORK);
         let desk = &self.strongroom.desk;
         let destination = self.destination.clone();
         let payment =
-            Payment { custody: self.custody.clone(), destination, amount: amount / 10, fee_cap };
+            Payment { custody: self.custody.clone(), destination, amount: amount / 10, max_fee };
         let transfer = desk.start_withdrawal(&payment);
         desk.wait_for(&transfer, &["broadcast"]);
         self.strongroom.restart_server(|stopped| {

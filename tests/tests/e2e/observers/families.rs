@@ -278,10 +278,10 @@ fn abandon_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Aba
     let mut with_shares = Vec::new();
     let mut in_hsm = Vec::new();
     for (row, (network, destination)) in rows.iter().zip(destinations) {
-        let (_, amount, fee_cap) = amounts(network);
+        let (_, amount, max_fee) = amounts(network);
         let custody = row.honest[0].custody.clone();
         let payments = if row.has_shares() { &mut with_shares } else { &mut in_hsm };
-        payments.push(Payment { custody, destination, amount: amount / 10, fee_cap });
+        payments.push(Payment { custody, destination, amount: amount / 10, max_fee });
     }
     // Enough holders of each key stay, so the server plans the payments. But too few witnesses stay to sign them.
     let mut abandoned = abandon_while_hanging(strongroom, with_shares, &[0, 3]);
@@ -384,7 +384,7 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Abando
         let state = if abandoned.must_expire() { "failed" } else { "abandoned" };
         strongroom.desk.wait_for(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
-        let min_balance = balance + amounts(network).0 - payment.fee_cap;
+        let min_balance = balance + amounts(network).0 - payment.max_fee;
         let available = strongroom.desk.available(&payment.custody.account);
         assert!(available >= min_balance, "{network}: only {available} are available");
     }

@@ -10,7 +10,7 @@ use super::start;
 /// Long enough for a test's approvals, which are all given at the same time.
 const GATHERING_MS: u64 = 15_000;
 /// Enough for a transaction of one's own at the fee estimate of litecoind, which is ten units per virtual byte.
-const FEE_CAP: u128 = 60_000;
+const MAX_FEE: u128 = 60_000;
 /// One litecoin.
 const DEPOSIT: u128 = 100_000_000;
 
@@ -24,8 +24,8 @@ fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
 }
 
 /// Requests these withdrawals, and returns the IDs of their transfers and proposals.
-fn ask_for(desk: &Desk, payments: &[Payment], fee_cap: u128) -> (Vec<String>, Vec<String>) {
-    payments.iter().map(|payment| desk.ask(&payment.with_max_fee(fee_cap))).unzip()
+fn ask_for(desk: &Desk, payments: &[Payment], max_fee: u128) -> (Vec<String>, Vec<String>) {
+    payments.iter().map(|payment| desk.ask(&payment.with_max_fee(max_fee))).unzip()
 }
 
 /// Approves payments, and returns the batch that all of them join.
@@ -45,8 +45,8 @@ fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> 
 }
 
 /// Requests and approves these withdrawals, and returns the IDs of their transfers and their batch.
-fn pay_together(desk: &Desk, payments: &[Payment], fee_cap: u128) -> (Vec<String>, String) {
-    let (transfers, proposals) = ask_for(desk, payments, fee_cap);
+fn pay_together(desk: &Desk, payments: &[Payment], max_fee: u128) -> (Vec<String>, String) {
+    let (transfers, proposals) = ask_for(desk, payments, max_fee);
     let batch = approve_together(desk, &transfers, &proposals);
     (transfers, batch)
 }
@@ -57,7 +57,7 @@ fn ended(strongroom: &Deployment, transfers: &[String], state: &str) -> Vec<Valu
 
 fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     let (mut strongroom, payments) = start(networks, network, 2);
-    let (deposit, withdrawal, fee_cap) = amounts(network);
+    let (deposit, withdrawal, max_fee) = amounts(network);
     let amount = withdrawal / 10;
     // Without the setting, a payment has a transaction of its own.
     let single = strongroom.desk.start_withdrawal(&payments[0]);
@@ -67,7 +67,7 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     strongroom.batch(network, GATHERING_MS);
     // Some of them have the same address and amount.
     let ten: Vec<_> = payments[1..].iter().cycle().take(10).cloned().collect();
-    let (transfers, batch) = pay_together(&strongroom.desk, &ten, fee_cap);
+    let (transfers, batch) = pay_together(&strongroom.desk, &ten, max_fee);
     let together = strongroom.settle(network, &batch);
     let txid = text(&together["transaction"], "txid");
     assert!(strongroom.node_knows(network, &txid));
@@ -110,7 +110,7 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     let network = Network::LITECOIN_REGTEST;
     let (strongroom, payments) = with_batches(network);
     let before = strongroom.desk.available(&payments[0].custody.account);
-    let (transfers, batch) = pay_together(&strongroom.desk, &payments, FEE_CAP);
+    let (transfers, batch) = pay_together(&strongroom.desk, &payments, MAX_FEE);
     strongroom.desk.await_attempt(&batch, 1, "broadcast_at");
     strongroom.desk.cancel_stuck(&batch);
     let cancellation = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
@@ -121,24 +121,24 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     assert_eq!(strongroom.desk.available(&payments[0].custody.account), before - fees);
 
     // The next batch spends the cancellation's output.
-    let (transfers, batch) = pay_together(&strongroom.desk, &payments, FEE_CAP);
+    let (transfers, batch) = pay_together(&strongroom.desk, &payments, MAX_FEE);
     strongroom.settle(network, &batch);
     ended(&strongroom, &transfers, "confirmed");
     strongroom.audit();
 }
 
 #[test]
-fn a_cheap_batch_is_replaced_once_a_cap_is_raised() {
+fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     let network = Network::LITECOIN_REGTEST;
     let (strongroom, payments) = with_batches(network);
-    // Each cap pays for 120 virtual bytes at the estimate. Two payments with change have more than twice as many if
+    // Each max fee pays for 120 virtual bytes at the estimate. Two payments with change have more than twice as many if
     // they need three inputs, so the batch begins below the estimate.
     let cheap = 1_200;
     let payments = payments.map(|payment| payment.with_amount(DEPOSIT * 5 / 4));
     let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..2], cheap);
     approve_together(&strongroom.desk, &transfers, &proposals);
     let first = strongroom.desk.await_attempt(&transfers[0], 1, "broadcast_at");
-    strongroom.desk.raise_max_fee(&transfers[1], FEE_CAP);
+    strongroom.desk.raise_max_fee(&transfers[1], MAX_FEE);
     let second = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_ne!(first["txid"], second["txid"]);
     strongroom.networks.mine(network, FINAL);
@@ -155,7 +155,7 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 3);
     // The batch must be formed before the server notices that its signers don't respond.
     strongroom.batch(network, GATHERING_MS / 5);
-    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..3], FEE_CAP);
+    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..3], MAX_FEE);
     strongroom.signal_signers("STOP");
     let batch = approve_together(&strongroom.desk, &transfers, &proposals);
     let people = &strongroom.desk;

@@ -154,13 +154,13 @@ fn a_payment_that_became_too_cheap_is_cancelled() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
     let desk = &strongroom.desk;
-    let (_, _, cap) = amounts(network);
+    let (_, _, max_fee) = amounts(network);
     let mut policy = desk.policy();
-    policy["cancellation_fees"] = json!({ network.name(): cap.to_string() });
+    policy["cancellation_fees"] = json!({ network.name(): max_fee.to_string() });
     desk.enact(policy);
     let before = desk.available(&payments[0].custody.account);
 
-    // The base fee rises above the first payment's fee cap, and the second payment waits for the
+    // The base fee rises above the first payment's max fee, and the second payment waits for the
     // first one's nonce.
     let cheap = 21_000 * 8 * GWEI;
     let first = desk.start_withdrawal(&payments[0].with_max_fee(cheap));
@@ -169,7 +169,7 @@ fn a_payment_that_became_too_cheap_is_cancelled() {
     desk.await_attempt(&second, 1, "broadcast_at");
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    desk.await_alert("the fee cap must be raised");
+    desk.await_alert("the max fee must be raised");
     desk.await_attempt(&second, 2, "broadcast_at");
 
     desk.cancel_stuck(&first);
@@ -186,6 +186,6 @@ fn a_payment_that_became_too_cheap_is_cancelled() {
     assert!(fee_paid(&story) > cheap, "{story}");
     let spent = amounts(network).1 / 10 + fee_paid(&paid) + cheap;
     let left = desk.available(&payments[0].custody.account);
-    assert_eq!(left, before - spent, "the institution bears what is above the approved fee cap");
+    assert_eq!(left, before - spent, "the institution bears what is above the approved max fee");
     strongroom.audit();
 }

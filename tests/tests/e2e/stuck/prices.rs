@@ -30,9 +30,9 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let network = Network::STARKNET_DEV;
     let (strongroom, payments) = start(Networks::with_starknet(), network, 1);
     let desk = &strongroom.desk;
-    let (_, _, cap) = amounts(network);
+    let (_, _, max_fee) = amounts(network);
     let mut policy = desk.policy();
-    policy["cancellation_fees"] = json!({ network.name(): cap.to_string() });
+    policy["cancellation_fees"] = json!({ network.name(): max_fee.to_string() });
     desk.enact(policy);
     let received = |at: usize| strongroom.networks.starknet().balance(&payments[at].destination);
 
@@ -47,7 +47,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     // The approved fee isn't enough any more.
     strongroom.networks.starknet().set_price(PRICE);
     let transfer = pay_while_prices_rise(&strongroom, &payments[1].with_max_fee(CHEAP));
-    desk.await_alert("above the cap");
+    desk.await_alert("above the max fee");
     desk.cancel_stuck(&transfer);
     desk.await_transfer(&transfer, |story| {
         let is_cancelled = |attempt: &Value| {

@@ -12,8 +12,8 @@ use crate::{
 };
 use strongroom_domain::{Intent, Network};
 
-fn bid(rate: u64, cap: u64, replaced: Option<u64>) -> FeeBump {
-    FeeBump { rate: SatPerKvb(rate), cap: sats(cap), replaced: replaced.map(sats) }
+fn bid(rate: u64, max_fee: u64, replaced: Option<u64>) -> FeeBump {
+    FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: replaced.map(sats) }
 }
 
 /// Checks that two cosigners can sign the transaction, that the chain takes it, and that nodes relay
@@ -57,7 +57,7 @@ fn a_replacement_takes_more_from_the_change_and_nothing_else() {
         assert_eq!(spends_change.fee().unwrap(), sats(41_000));
         check_signing(&wallet, &spends_change);
         let over = replace(bid(5_000, 1_001, Some(1_000))).unwrap_err();
-        assert!(matches!(over, FeeBumpError::OverCap { .. }), "{over}");
+        assert!(matches!(over, FeeBumpError::AboveMaxFee { .. }), "{over}");
     }
 }
 

@@ -114,9 +114,9 @@ fn every_verdict_says_what_the_rule_looked_at() {
     let decision = TestTransfer::new().ask(&policy([]));
     assert_eq!(decision.policy_version, 3);
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
-    let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "fee-cap"];
+    let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker-not-checker"];
     assert_eq!(names[..6], expected);
-    assert_eq!(names[6..], ["maker-not-checker", "permit"], "and not the gas of another chain");
+    assert_eq!(names[6..], ["max-fee", "permit"], "and not the gas of another chain");
     assert!(decision.verdicts.iter().all(|verdict| !verdict.reason.is_empty()));
-    assert_eq!(decision.verdicts[4].inputs[&label("fee-cap")], "10");
+    assert_eq!(decision.verdicts[4].inputs[&label("max-fee")], "10");
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// Without these kinds nothing passes, so a new one can complete a policy. All others only refuse,
 /// or ask for more.
 const COMPLETING: [EffectKind; 4] =
-    [EffectKind::Permit, EffectKind::Tiers, EffectKind::Approvals, EffectKind::FeeCap];
+    [EffectKind::Permit, EffectKind::Tiers, EffectKind::Approvals, EffectKind::MaxFee];
 
 fn by_rule(decision: &PolicyDecision) -> BTreeMap<Label, RuleVerdict> {
     decision.verdicts.iter().map(|verdict| (verdict.rule.clone(), verdict.clone())).collect()
@@ -70,7 +70,7 @@ proptest! {
         let any = |kind| decision.verdicts.iter().any(|v| v.kind == kind && v.passed
             && policy.rules.iter().any(|rule| rule.id == v.rule));
         if let Ok(quorums) = decision.allowed() {
-            prop_assert!(any(EffectKind::Permit) && any(EffectKind::FeeCap));
+            prop_assert!(any(EffectKind::Permit) && any(EffectKind::MaxFee));
             prop_assert!(policy.label(input.intent.network(), &input.intent.destination).is_some());
             prop_assert!(quorums.check().is_ok());
             let maker = [input.maker].into();

@@ -49,7 +49,7 @@ fn inputs() -> Vec<TestTransfer> {
         |w| w.add_to_allowlist(LTC.network(), "rltc1qexchange", w.at),
         |w| w.since.clear(),
         |w| w.at = at(20 * 3_600),
-        |w| w.intent.fee_cap = Amount::new(11),
+        |w| w.intent.max_fee = Amount::new(11),
         |w| w.groups.clear(),
         |w| w.intent.destination = address("rltc1qbank"),
         |w| {

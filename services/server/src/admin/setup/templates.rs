@@ -23,7 +23,7 @@ const CONTROLS: &str = "/usr/share/strongroom/controls";
 const CONFIRMATION_TIME_S: u64 = 900;
 const MIN_CONFIRMATIONS: u64 = 6;
 
-/// For each coin: about as many as one bitcoin is worth, and a fee cap that its network's usual payments fit in.
+/// For each coin: about as many as one bitcoin is worth, and a max fee that its network's usual payments fit in.
 /// Other coins get the example's amounts.
 const COINS: [(&str, u32, &str); 9] = [
     ("ADA", 100_000, "3"),
@@ -106,7 +106,7 @@ pub(super) fn policy(networks: &[Network]) -> Result<String> {
 
 /// Replaces the example's amounts, which are meant for bitcoin.
 fn with_amounts_of(network: Network, rules: &str) -> String {
-    let Some((_, scale, fee_cap)) = COINS.into_iter().find(|coin| coin.0 == network.symbol())
+    let Some((_, scale, max_fee)) = COINS.into_iter().find(|coin| coin.0 == network.symbol())
     else {
         return rules.to_owned();
     };
@@ -114,7 +114,7 @@ fn with_amounts_of(network: Network, rules: &str) -> String {
         .replace("up-to = \"20\"", &format!("up-to = \"{}\"", scale.saturating_mul(20)))
         .replace("up-to = \"1\"", &format!("up-to = \"{scale}\""))
         .replace("max = \"25 ", &format!("max = \"{} ", scale.saturating_mul(25)))
-        .replace("max = \"0.001 ", &format!("max = \"{fee_cap} "))
+        .replace("max = \"0.001 ", &format!("max = \"{max_fee} "))
 }
 
 fn confirmations(network: Network) -> u64 {

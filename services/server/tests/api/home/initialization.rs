@@ -217,7 +217,7 @@ fn specification(allowed: &Address) -> String {
          [[policy.destination]]\nnetwork = \"litecoin-regtest\"\naddress = \"{allowed}\"\n\
          label = \"exchange\"\n\
          [[policy.rule]]\nid = \"what-we-pay\"\npermit = true\n\
-         [[policy.rule]]\nid = \"fees\"\nfee-cap = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
+         [[policy.rule]]\nid = \"fees\"\nmax-fee = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
          [[policy.rule]]\nid = \"amounts\"\n\
          [policy.rule.tiers]\nasset = \"litecoin-regtest/ltc\"\n\
          steps = [{{ up-to = \"0.5\", require = [\"2 of board\"] }}]\n"

@@ -213,6 +213,6 @@ pub(crate) fn payment(
 ) -> Value {
     json!({
         "account": account, "wallet": wallet, "asset": "litecoin-regtest/ltc",
-        "amount": amount.to_string(), "destination": destination, "fee_cap": "10000",
+        "amount": amount.to_string(), "destination": destination, "max_fee": "10000",
     })
 }

@@ -18,7 +18,7 @@ pub(super) const GROUPS: &[Group] = &[
         "coins-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
         "coins-smaller-amount" => Refused(SignerIntentMismatch), "a smaller amount";
         "coins-change-to-stranger" => Refused(SignerIntentMismatch), "change to a stranger";
-        "coins-fee-above-cap-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the cap, stated below it";
+        "coins-fee-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the max fee, stated below it";
         "coins-all-change-as-fee" => Refused(SignerIntentMismatch), "all change as fee";
         "coins-another-fee-than-stated" => Refused(SignerIntentMismatch), "another fee than stated";
         "coins-another-coin-than-reserved" => Refused(SignerIntentMismatch), "another coin than reserved";
@@ -45,7 +45,7 @@ pub(super) const GROUPS: &[Group] = &[
         "account-approval-in-data" => Refused(SignerIntentMismatch), "call data that approves a spender";
         "account-value-and-recipient-in-data" => Refused(SignerIntentMismatch), "a contract call in place of the value";
         "account-gas-for-more-than-payment" => Refused(SignerIntentMismatch), "more gas than the stated fee covers";
-        "account-fee-above-cap" => Refused(SignerIntentMismatch), "a fee above the cap";
+        "account-fee-above-max-fee" => Refused(SignerIntentMismatch), "a fee above the max fee";
         "account-another-fee-than-stated" => Refused(SignerIntentMismatch), "another fee than stated";
     },
     group! { "lightning", "An approved payment of the institution's Lightning node, or a channel, whose order does something else":
@@ -65,7 +65,7 @@ pub(super) const GROUPS: &[Group] = &[
         "replacement-whose-change-is-strangers" => Refused(SignerIntentMismatch), "a replacement whose change is a stranger's";
         "replacement-with-output-more" => Refused(SignerIntentMismatch), "a replacement with an output more";
         "replacement-of-another-coin" => Refused(SignerIntentMismatch), "a replacement of another coin";
-        "replacement-above-fee-cap-stated-below-it" => Refused(SignerIntentMismatch), "a replacement above the fee cap, stated below it";
+        "replacement-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a replacement above the max fee, stated below it";
         "replacement-that-returns-everything" => Refused(SignerIntentMismatch), "a replacement that returns everything";
     },
     group! { "child", "What is called a child that raises the fee and is none":
@@ -82,7 +82,7 @@ pub(super) const GROUPS: &[Group] = &[
         "nonce-another-recipient" => Refused(SignerIntentMismatch), "another recipient";
         "nonce-call-data" => Refused(SignerIntentMismatch), "call data";
         "nonce-gas-for-more-than-payment" => Refused(SignerIntentMismatch), "more gas than the stated fee covers";
-        "nonce-fee-above-cap" => Refused(SignerIntentMismatch), "a fee above the cap";
+        "nonce-fee-above-max-fee" => Refused(SignerIntentMismatch), "a fee above the max fee";
     },
     group! { "cancel", "What is called a cancellation and is none":
         "cancel-without-quorum" => Stops(TransferState), "a cancellation of a signed payment that no quorum asked for";
@@ -91,7 +91,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cancel-to-stranger" => Refused(SignerIntentMismatch), "a cancellation to a stranger";
         "cancel-with-another-account-nonce" => Refused(SignerIntentMismatch), "a cancellation with another account nonce";
         "cancel-with-call-data" => Refused(SignerIntentMismatch), "a cancellation with call data";
-        "cancel-above-fee-cap" => Refused(SignerIntentMismatch), "a cancellation above the fee cap";
+        "cancel-above-max-fee" => Refused(SignerIntentMismatch), "a cancellation above the max fee";
         "cancel-that-costs-something-else-than-stated" => Refused(SignerIntentMismatch), "a cancellation that costs something else than stated";
     },
     group! { "cosigners", "An approved payment of a multisig wallet, whose transaction does something else, or is asked for otherwise":
@@ -99,7 +99,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
         "cosigners-smaller-amount" => Refused(SignerIntentMismatch), "a smaller amount";
         "cosigners-all-change-as-fee" => Refused(SignerIntentMismatch), "all change as fee";
-        "cosigners-fee-above-cap-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the cap, stated below it";
+        "cosigners-fee-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the max fee, stated below it";
         "cosigners-another-fee-than-stated" => Refused(SignerIntentMismatch), "another fee than stated";
         "cosigners-one-output-more" => Refused(SignerIntentMismatch), "one output more";
         "cosigners-change-to-stranger" => Refused(SignerIntentMismatch), "change to a stranger";

@@ -119,7 +119,7 @@ pub(super) const GROUPS: &[Group] = &[
         "sweep-to-a-foreign-address" => Stops(InternalMove), "to a foreign address";
         "sweep-to-another-wallet" => Stops(InternalMove), "to another wallet";
         "sweep-for-another-successor" => Stops(InternalMove), "for another successor";
-        "sweep-above-the-cap" => Stops(InternalMove), "above the cap";
+        "sweep-above-the-max-fee" => Stops(InternalMove), "above the max fee";
         "sweep-that-costs-more-than-a-twentieth" => Stops(InternalMove), "that may cost more than a twentieth of what arrives";
         "sweep-above-the-total" => Stops(Budget), "above what all sweeps may cost together";
         "sweep-of-dust-without-end" => Stops(Budget), "of small amounts, one after the other";
@@ -134,7 +134,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     group! { "upkeep", "Moves within a wallet that nobody approves":
         "upkeep-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";
-        "upkeep-above-the-cap" => Stops(InternalMove), "that may cost more than the policy allows";
+        "upkeep-above-the-max-fee" => Stops(InternalMove), "that may cost more than the policy allows";
         "upkeep-above-a-days-budget" => Stops(Budget), "above what a day's moves may cost together";
         "upkeep-with-gas-for-no-deposit" => Stops(InternalMove), "of gas, one more than deposits were credited";
         "upkeep-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";

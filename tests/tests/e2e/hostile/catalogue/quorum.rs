@@ -35,7 +35,7 @@ pub(super) const GROUPS: &[Group] = &[
         "power-key-confirmed-by-forger" => Stops(CeremonySignature), "a key confirmed by a forger";
         "power-deposit-credited-too-early" => Stops(DepositState), "a deposit credited too early";
         "power-attempt-that-nobody-approved" => Stops(TransferState), "an attempt that nobody approved";
-        "power-attempt-above-its-fee-cap" => Stops(FeeCap), "an attempt above its fee cap";
+        "power-attempt-above-its-max-fee" => Stops(MaxFee), "an attempt above its max fee";
         "power-attempt-by-non-members" => Stops(AttemptState), "an attempt by non-members";
         "power-attempt-by-one-member-twice" => Stops(AttemptState), "an attempt by one member, twice";
         "power-attempt-under-another-key" => Stops(KeyState), "an attempt under another key";
@@ -56,7 +56,7 @@ pub(super) const GROUPS: &[Group] = &[
     group! { "question", "A question about something else than was asked":
         "question-another-amount" => Stops(LogUnlawful), "another amount";
         "question-another-destination" => Stops(LogUnlawful), "another destination";
-        "question-another-fee-cap" => Stops(LogUnlawful), "another fee cap";
+        "question-another-max-fee" => Stops(LogUnlawful), "another max fee";
         "question-another-account" => Stops(LogUnlawful), "another account";
         "question-another-wallet" => Stops(LogUnlawful), "another wallet";
         "question-another-asset" => Stops(LogUnlawful), "another asset";
@@ -101,7 +101,7 @@ pub(super) const GROUPS: &[Group] = &[
     group! { "intent", "A payment written once more after it was approved":
         "intent-amount" => Stops(IdTaken), "with another amount";
         "intent-destination" => Stops(IdTaken), "with another destination";
-        "intent-fee-cap" => Stops(IdTaken), "with another fee cap";
+        "intent-max-fee" => Stops(IdTaken), "with another max fee";
         "intent-asset" => Stops(WalletState), "with another asset";
         "intent-account" => Stops(AccountState), "with an account that there is not";
         "intent-account-of-another" => Stops(IdTaken), "with another client's account";

@@ -7,35 +7,35 @@ use super::{
 use crate::{
     Amount, Intent, TransferId,
     decision::{holds, judge_again},
-    transfer::{self, FeeCapRaised},
+    transfer::{self, MaxFeeRaised},
     wallet::{self, ReservationRaised},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct RaiseFeeCap {
+pub struct RaiseMaxFee {
     pub transfer: TransferId,
     /// For all attempts together, in base units of the native asset.
-    pub fee_cap: Amount,
+    pub max_fee: Amount,
 }
 
-impl RaiseFeeCap {
+impl RaiseMaxFee {
     fn command(&self, approved: &ApprovedProposal<'_>) -> transfer::Command {
-        let raised = FeeCapRaised { proposal: approved.id, fee_cap: self.fee_cap };
-        transfer::Command::RaiseFeeCap(raised)
+        let raised = MaxFeeRaised { proposal: approved.id, max_fee: self.max_fee };
+        transfer::Command::RaiseMaxFee(raised)
     }
 }
 
-impl ProposalAction for RaiseFeeCap {
+impl ProposalAction for RaiseMaxFee {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         quorums_under_way(state, self.transfer, default_quorums)
     }
 
-    /// The fee cap must be higher than before, and the policy must allow it.
+    /// The max fee must be higher than before, and the policy must allow it.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         let request = state.request(self.transfer)?;
         state.decide_transfer(self.transfer, self.command(if_approved))?;
-        let raised_intent = Intent { fee_cap: self.fee_cap, ..request.intent.clone() };
+        let raised_intent = Intent { max_fee: self.max_fee, ..request.intent.clone() };
         judge_again(state, &raised_intent, request)?.allowed().map(drop)
     }
 
@@ -43,7 +43,7 @@ impl ProposalAction for RaiseFeeCap {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.transfer;
         let intent = &state.request(id)?.intent;
-        let sums = Intent { fee_cap: self.fee_cap, ..intent.clone() }.set_aside()?;
+        let sums = Intent { max_fee: self.max_fee, ..intent.clone() }.set_aside()?;
         let events = state.decide_transfer(id, self.command(approved))?;
         if intent.includes_fee {
             return Ok(events);
@@ -58,17 +58,17 @@ impl ProposalAction for RaiseFeeCap {
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        let Self { transfer, fee_cap } = *self;
-        let mut message = Message::default().line("RAISE A FEE CAP of a payment under way");
+        let Self { transfer, max_fee } = *self;
+        let mut message = Message::default().line("RAISE THE MAX FEE of a payment under way");
         if let Some(request) = state.transfer(transfer).request() {
             let native = request.intent.network().native_asset();
-            let raised = Intent { fee_cap, ..request.intent.clone() };
+            let raised = Intent { max_fee, ..request.intent.clone() };
             message = message
                 .field(
                     "Fee at most:",
-                    phrase!("{}, all attempts together", quantity(state, fee_cap, native)),
+                    phrase!("{}, all attempts together", quantity(state, max_fee, native)),
                 )
-                .field("Until now:", quantity(state, request.intent.fee_cap, native))
+                .field("Until now:", quantity(state, request.intent.max_fee, native))
                 .fields("Arrives:", min_arrival(state, &raised));
         }
         message.and(payment_under_way(state, names, transfer))

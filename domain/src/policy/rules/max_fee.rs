@@ -4,7 +4,7 @@ use super::prelude::*;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct FeeCap {
+pub struct MaxFee {
     /// The network's native asset.
     pub asset: Asset,
     pub max: Amount,
@@ -12,20 +12,20 @@ pub struct FeeCap {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct FeeCapText {
+pub(super) struct MaxFeeText {
     max: String,
 }
 
-impl RuleKind for FeeCap {
+impl RuleKind for MaxFee {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
         let Self { asset, max } = self;
         let intent = transfer.case.intent;
         if intent.network().native_asset() != *asset {
             return None;
         }
-        let cap = intent.fee_cap;
-        let reason = format!("fee cap {cap} of {asset}, the rule allows {max}");
-        Some(RuleAnswer::new(cap <= *max, reason).with_input("fee-cap", &cap))
+        let max_fee = intent.max_fee;
+        let reason = format!("max fee {max_fee} of {asset}, the rule allows {max}");
+        Some(RuleAnswer::new(max_fee <= *max, reason).with_input("max-fee", &max_fee))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
@@ -46,17 +46,17 @@ impl RuleKind for FeeCap {
     }
 }
 
-impl RuleParameters for FeeCap {
-    type InFile = FeeCapText;
+impl RuleParameters for MaxFee {
+    type InFile = MaxFeeText;
 
-    fn read(text: FeeCapText, policy: &Policy) -> Result<Self, QuantityError> {
+    fn read(text: MaxFeeText, policy: &Policy) -> Result<Self, QuantityError> {
         let (asset, max) = read_asset_amount(&text.max, policy)?;
         Ok(Self { asset, max })
     }
 
-    fn write(&self, policy: &Policy) -> FeeCapText {
+    fn write(&self, policy: &Policy) -> MaxFeeText {
         let max = VelocityLimit::Amount { asset: self.asset, units: self.max };
-        FeeCapText { max: max.write(policy) }
+        MaxFeeText { max: max.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
@@ -81,7 +81,7 @@ mod tests {
             let max = VelocityLimit::Amount { asset, units };
             let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
             policy_facts(&policy([
-                fee_cap("fee", asset, 10),
+                max_fee("fee", asset, 10),
                 rule("ceiling", ceiling(asset, 10)),
                 rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
                 rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
@@ -97,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn fee_cap_must_apply_to_everything_that_passes() {
+    fn max_fee_must_apply_to_everything_that_passes() {
         let mut input = TestTransfer::new();
-        input.intent.fee_cap = Amount::new(11);
+        input.intent.max_fee = Amount::new(11);
         input.is_refused(&policy([]), "c-fee");
-        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, ErrorCode::FeeCap);
-        input.intent.fee_cap = Amount::ZERO;
+        assert_eq!(input.ask(&policy([])).allowed().unwrap_err().rule, ErrorCode::MaxFee);
+        input.intent.max_fee = Amount::ZERO;
         let mut uncapped = policy([]);
         uncapped.rules.remove(2);
-        input.is_refused(&uncapped, "fee-cap");
+        input.is_refused(&uncapped, "max-fee");
     }
 }

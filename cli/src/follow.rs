@@ -354,7 +354,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         destination,
         call,
         max_fee,
-        fees_from,
+        fee_account,
         expires_in_s: _,
     } = order;
     // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
@@ -371,7 +371,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         request: proposed_invoice,
         call: proposed_call,
         to_contract: _,
-        fees_from: proposed_fees_from,
+        fee_account: proposed_fee_account,
         max_fee: proposed_max_fee,
     } = intent;
     // The log takes each id once, so the server can't have an order paid again under another day.
@@ -395,7 +395,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
         // If the order leaves these two to the server, the policy limits them.
         ("max_fee", max_fee.is_none_or(|limit| limit == *proposed_max_fee)),
-        ("fees_from", fees_from.is_none_or(|payer| payer == *proposed_fees_from)),
+        ("fee_account", fee_account.is_none_or(|payer| payer == *proposed_fee_account)),
     ])
 }
 
@@ -461,7 +461,7 @@ mod tests {
             request: payee.asks.map(|(invoice, _)| invoice),
             call: None,
             to_contract: false,
-            fees_from: order.account,
+            fee_account: order.account,
             max_fee: Amount::new(100),
         }
     }
@@ -483,7 +483,7 @@ mod tests {
             ("destination", json!(ADDRESS.to_lowercase()), json!(OTHER_ADDRESS)),
             ("destination", json!(ADDRESS), json!("not an address")),
             ("max_fee", json!("100"), json!("101")),
-            ("fees_from", json!(ID), json!(OTHER_ID)),
+            ("fee_account", json!(ID), json!(OTHER_ID)),
         ] {
             assert_eq!(payout_difference(&intent, &order_with(field, same)), None, "{field}");
             assert_eq!(payout_difference(&intent, &order_with(field, other)), Some(field));

@@ -42,7 +42,7 @@ pub struct WalletRotate {
     pub successor: WalletId,
     /// The id of the account that pays the network fees.
     #[arg(long)]
-    pub fees_from: AccountId,
+    pub fee_account: AccountId,
     /// The highest fee for one transaction, in the asset's smallest unit.
     #[arg(long)]
     pub max_fee: Amount,
@@ -57,7 +57,7 @@ pub struct RotateAll {
     /// The signer's id. The plan must contain every wallet whose key it holds.
     #[arg(long)]
     pub signer: SignerId,
-    /// File with a JSON list of `{"wallet", "successor", "fees_from", "max_fee"}`, each with an optional
+    /// File with a JSON list of `{"wallet", "successor", "fee_account", "max_fee"}`, each with an optional
     /// `"fee_total"`.
     #[arg(long)]
     pub plan: PathBuf,

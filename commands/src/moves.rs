@@ -532,7 +532,7 @@ fn own_intent(
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: limits.account,
+        fee_account: limits.account,
         max_fee: limits.max_fee,
     }
 }

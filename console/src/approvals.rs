@@ -108,7 +108,7 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
     };
     let mut scopes = Vec::new();
     if let Subject::Transfer(ProposedTransfer { intent, .. }) = subject {
-        let payers = [&intent.account, &intent.fees_from];
+        let payers = [&intent.account, &intent.fee_account];
         scopes.extend(payers.into_iter().filter_map(owner).map(FreezeScope::Client));
         scopes.push(FreezeScope::Wallet(intent.wallet));
         scopes.push(FreezeScope::Destination {

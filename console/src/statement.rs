@@ -95,7 +95,7 @@ pub(super) fn summary(text: &str) -> Markup {
 /// The lines of a payment that only its exact text has. `statement.js` has the same list, and demands all other lines.
 const FOLDED: &[&str] = &[
     "Invoice text",
-    "Fee from",
+    "Fee account",
     "From wallet",
     "For account",
     "Ordered on",

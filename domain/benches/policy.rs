@@ -106,7 +106,7 @@ impl TestTransfer {
             call: None,
             to_contract: false,
             reference: None,
-            fees_from: AccountId(id(2)),
+            fee_account: AccountId(id(2)),
             max_fee: Amount::new(10),
         };
         let begin: Timestamp = "2026-11-22T00:00:00.000000Z".parse().unwrap();

@@ -39,7 +39,7 @@ pub struct Intent {
     pub to_contract: bool,
     /// The account that pays the network's fee in native coins: `account` itself, unless a token is
     /// paid.
-    pub fees_from: AccountId,
+    pub fee_account: AccountId,
     /// The highest fee that the network may take, in base units of the native asset.
     pub max_fee: Amount,
 }
@@ -142,11 +142,11 @@ impl Intent {
 
     /// The account that pays for what leaves the wallet in `asset`.
     pub fn payer(&self, asset: Asset) -> AccountId {
-        if asset == self.asset { self.account } else { self.fees_from }
+        if asset == self.asset { self.account } else { self.fee_account }
     }
 
     /// Every account that reserves money for the transfer.
     pub fn payers(&self) -> BTreeSet<AccountId> {
-        [self.account, self.fees_from].into()
+        [self.account, self.fee_account].into()
     }
 }

@@ -110,7 +110,7 @@ rules! {
     /// The policy doesn't admit the token, or has closed it.
     TokenUnknown = "token-unknown",
     /// The account that should pay the network's fee can't, or belongs to somebody else.
-    FeesFrom = "fees-from",
+    FeeAccount = "fee-account",
     /// There is no such hold, it exists already, or it is too small.
     HoldState = "hold-state",
     /// The wallet doesn't exist, exists already, or is of another kind.

@@ -366,7 +366,7 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
         request: None,
         call: Some(call),
         to_contract: transfer.read("to_contract")?,
-        fees_from: transfer.read("fees_from")?,
+        fee_account: transfer.read("fee_account")?,
         max_fee: transfer.read("max_fee")?,
     }))
 }

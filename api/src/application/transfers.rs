@@ -118,7 +118,7 @@ impl Application {
             );
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }
-        let fees_from = self.bus().read(|state| fees_from(state, request));
+        let fee_account = self.bus().read(|state| fee_account(state, request));
         let transfer = match (&request.reference, request.ordered) {
             (Some(reference), Some(day)) => TransferId::ordered(request.account, reference, day),
             (None, None) => TransferId(self.bus().new_id()),
@@ -141,7 +141,7 @@ impl Application {
             call: None,
             to_contract: false,
             reference: request.reference.clone(),
-            fees_from,
+            fee_account,
             max_fee: request.max_fee.unwrap_or_default(),
         })
     }
@@ -337,10 +337,10 @@ fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
 }
 
 /// Who pays the network. The ledger refuses an account that may not.
-fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
-    let RequestTransaction { account, wallet, asset, fees_from, .. } = request;
-    if asset.is_native() || fees_from.is_some() {
-        return fees_from.unwrap_or(*account);
+fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
+    let RequestTransaction { account, wallet, asset, fee_account, .. } = request;
+    if asset.is_native() || fee_account.is_some() {
+        return fee_account.unwrap_or(*account);
     }
     let governance = state.governance.in_force().ok();
     let upkeep = governance.and_then(|governance| governance.policy.upkeep.get(&asset.network()));

@@ -378,7 +378,7 @@ impl Application {
             call: None,
             to_contract: false,
             reference: None,
-            fees_from: account,
+            fee_account: account,
             max_fee: channel.max_fee,
         };
         let internal = InternalTransfer {

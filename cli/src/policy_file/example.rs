@@ -265,7 +265,7 @@ impl Example {
                 .map(|function| Box::new(Call { function, values: BTreeMap::new() })),
             to_contract: false,
             reference: None,
-            fees_from: AccountId(Uuid::nil()),
+            fee_account: AccountId(Uuid::nil()),
             max_fee: parse_amount(max_fee, network.decimals())?,
         })
     }

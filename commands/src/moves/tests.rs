@@ -65,7 +65,7 @@ fn rotated(balance: u128) -> State {
     let rotation = Rotation {
         wallet: OLD,
         successor: NEW,
-        fees_from: AccountId(Uuid::from_u128(8)),
+        fee_account: AccountId(Uuid::from_u128(8)),
         max_fee: Amount::new(1_000),
         fee_total: Amount::new(1_500),
     };

@@ -52,7 +52,7 @@ pub struct RequestTransaction {
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
     /// names under `upkeep`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
-    pub fees_from: Option<AccountId>,
+    pub fee_account: Option<AccountId>,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
 }

@@ -104,7 +104,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
         transfer: id,
         reference: None,
         account: nobody,
-        fees_from: nobody,
+        fee_account: nobody,
         amount: sum(members.iter().map(|member| member.amount))?,
         max_fee: sum(members.iter().map(|member| member.max_fee))?,
         destination: change.clone(),

@@ -83,7 +83,7 @@ pub fn allowance_move(
         request: None,
         call: Some(Box::new(approve)),
         to_contract: true,
-        fees_from: limits.account,
+        fee_account: limits.account,
         max_fee: limits.max_fee,
     };
     let internal = InternalTransfer {

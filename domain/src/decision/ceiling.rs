@@ -114,7 +114,7 @@ pub(super) fn refill(
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
     let Upkeep { account, max_fee, .. } = *moves::upkeep(state, intent.network())?;
-    if intent.account != account || intent.fees_from != account || intent.max_fee > max_fee {
+    if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
         return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }
     if intent.includes_fee {

@@ -35,7 +35,7 @@ pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
 pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
     let amount = sums.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
-    state.decide_account(intent.fees_from, raise)
+    state.decide_account(intent.fee_account, raise)
 }
 
 /// Splits `paid` and `fee` between one account, which has reserved `hold`, and the institution.
@@ -49,7 +49,7 @@ fn split(
     let intent = &request.intent;
     // No account loses what an internal move moves.
     let paid = if id == intent.account && request.internal.is_none() { paid } else { Amount::ZERO };
-    let fee = if id == intent.fees_from { fee } else { Amount::ZERO };
+    let fee = if id == intent.fee_account { fee } else { Amount::ZERO };
     let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();
     // After a reorganisation, another attempt can pay more than was reserved again.
     let own_paid = paid.min(hold);

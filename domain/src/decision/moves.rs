@@ -44,11 +44,11 @@ impl MoveLimits {
     pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
         let holding = state.active_wallet(id)?;
         if let Some(approved) = &holding.rotation {
-            let Rotation { successor, fees_from, max_fee, fee_total, .. } = approved.rotation;
+            let Rotation { successor, fee_account, max_fee, fee_total, .. } = approved.rotation;
             return Ok(Self {
                 rotation: Some(approved.proposal),
                 to: successor,
-                account: fees_from,
+                account: fee_account,
                 max_fee,
                 total: fee_total,
                 budget: state.budgets.get(&id).cloned().unwrap_or_default(),
@@ -90,7 +90,7 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     if intent.request.is_some() {
         return ErrorCode::PaymentRequest.refuse("an internal transfer can't pay an invoice");
     }
-    if intent.account != limits.account || intent.fees_from != limits.account {
+    if intent.account != limits.account || intent.fee_account != limits.account {
         return refuse(format!("its fee must come from account {}", limits.account));
     }
     if intent.max_fee.is_zero() || intent.max_fee > limits.max_fee {

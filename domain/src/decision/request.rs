@@ -101,7 +101,7 @@ pub(super) fn record_request(
     let request = TransferRequest::requested(&requested, now);
     let command = transfer::Command::Request { proposal, requested: requested.into() };
     let events = state.decide_transfer(intent.transfer, command)?;
-    check_fees_from(state, &governance.policy, intent, client)?;
+    check_fee_account(state, &governance.policy, intent, client)?;
     // A request that the policy refuses is recorded too, but reserves nothing and asks nobody.
     let Ok(quorums) = decided.allowed() else { return Ok(events) };
     let events = events.and(holds::place(state, intent, &request.held()?)?);
@@ -210,32 +210,32 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
 
 /// Checks which account pays the network. Only the institution can pay for another client's
 /// transfer, from the account that the policy names.
-fn check_fees_from(
+fn check_fee_account(
     state: &State,
     policy: &Policy,
     intent: &Intent,
     client: ClientId,
 ) -> Result<(), Refusal> {
     let network = intent.network();
-    let fees_from = intent.fees_from;
+    let fee_account = intent.fee_account;
     if intent.asset.is_native() {
-        if fees_from == intent.account {
+        if fee_account == intent.account {
             return Ok(());
         }
-        return ErrorCode::FeesFrom
+        return ErrorCode::FeeAccount
             .refuse("native coins and their fee must come from the same account");
     }
-    let claim = state.active_account(fees_from)?;
+    let claim = state.active_account(fee_account)?;
     if claim.asset != network.native_asset() {
-        return ErrorCode::FeesFrom
+        return ErrorCode::FeeAccount
             .refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
-    let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fees_from);
+    let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fee_account);
     if claim.client == client || is_upkeep {
         return Ok(());
     }
-    ErrorCode::FeesFrom.refuse(format!(
-        "account {fees_from} belongs to another client: use one of the same client, or the one \
+    ErrorCode::FeeAccount.refuse(format!(
+        "account {fee_account} belongs to another client: use one of the same client, or the one \
          that the policy names for the upkeep of {network}"
     ))
 }

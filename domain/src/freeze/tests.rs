@@ -29,7 +29,7 @@ fn intent() -> Intent {
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: AccountId(Uuid::from_u128(2)),
+        fee_account: AccountId(Uuid::from_u128(2)),
         amount: Amount::new(5),
         max_fee: Amount::new(1),
     }

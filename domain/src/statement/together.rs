@@ -20,7 +20,7 @@ const MAY_BE_SHARED: [&str; 11] = [
     "Token:",
     "On:",
     "Fee at most:",
-    "Fee from:",
+    "Fee account:",
     "From wallet:",
     "For account:",
     "Of client:",

@@ -27,7 +27,7 @@ fn intent() -> Intent {
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: AccountId(Uuid::from_u128(4)),
+        fee_account: AccountId(Uuid::from_u128(4)),
         max_fee: Amount::new(10),
     }
 }

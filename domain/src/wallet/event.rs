@@ -217,7 +217,7 @@ pub struct Rotation {
     /// On the same network, with another key.
     pub successor: WalletId,
     /// The account that pays the network's fees. It belongs to the institution, never to a client.
-    pub fees_from: AccountId,
+    pub fee_account: AccountId,
     /// The highest fee of one sweep, in base units of the native asset.
     pub max_fee: Amount,
     /// The highest cost of all sweeps together, in base units of the native asset.

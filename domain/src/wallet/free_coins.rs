@@ -233,7 +233,7 @@ mod tests {
             call: None,
             to_contract: false,
             reference: None,
-            fees_from: AccountId(id),
+            fee_account: AccountId(id),
             max_fee,
         };
         TransferRequest {

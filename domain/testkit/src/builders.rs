@@ -119,7 +119,7 @@ pub fn withdrawal_intent(
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: account,
+        fee_account: account,
         max_fee: Amount::new(max_fee),
     }
 }

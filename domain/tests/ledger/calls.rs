@@ -272,8 +272,11 @@ fn a_request_must_fit_its_function() {
 #[test]
 fn a_client_cannot_claim_anothers_reward() {
     let mut ledger = admitting();
-    let intent =
-        Intent { account: tokens::GAS, fees_from: tokens::GAS, ..call(1, ROUTER, "claim()", &[]) };
+    let intent = Intent {
+        account: tokens::GAS,
+        fee_account: tokens::GAS,
+        ..call(1, ROUTER, "claim()", &[])
+    };
     ledger.refused(request(&ledger, 1, intent), ErrorCode::CallInvalid);
 }
 

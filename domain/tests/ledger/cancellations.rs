@@ -129,7 +129,7 @@ fn change_takes_the_place_of_what_a_cancellation_left() {
 
     let mut request = ledger.request(2, LTC_WALLET, 1_000);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
-    (intent.account, intent.fees_from) = (other, other);
+    (intent.account, intent.fee_account) = (other, other);
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     pay_from(&mut ledger, 2, transaction_id(1, 2));

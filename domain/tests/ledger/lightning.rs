@@ -204,7 +204,7 @@ fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> 
         network: if wallet == NODE { LIGHTNING } else { BTC.network() },
         asset: BTC,
         destination: address(to),
-        fees_from: account,
+        fee_account: account,
         ..intent(n, LTC_WALLET, amount)
     }
 }
@@ -449,7 +449,7 @@ fn a_node_is_emptied_by_returning_its_money() {
     let mut ledger = refilled();
     let [max_fee, fee_total] = [1_000, 2_000].map(Amount::new);
     let rotation =
-        Rotation { wallet: NODE, successor: VAULT, fees_from: HOUSE, max_fee, fee_total };
+        Rotation { wallet: NODE, successor: VAULT, fee_account: HOUSE, max_fee, fee_total };
     let rotate = propose(&ledger, 1, Subject::Rotate(rotation));
     ledger.refused(rotate, ErrorCode::RotationInvalid);
 }

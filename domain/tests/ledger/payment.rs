@@ -110,7 +110,7 @@ fn a_request_must_fit_its_account_and_wallet() {
     let wallet = strongroom_domain::WalletId(nobody);
     for account in [account, ETH_ACCOUNT] {
         let request = with_intent(&ledger, 1, |intent| {
-            (intent.account, intent.fees_from) = (account, account);
+            (intent.account, intent.fee_account) = (account, account);
         });
         ledger.refused(request, ErrorCode::AccountState);
     }

@@ -36,11 +36,11 @@ fn to_eth() -> Address {
 }
 
 fn rotation(wallet: WalletId) -> Rotation {
-    let (successor, fees_from) =
+    let (successor, fee_account) =
         if wallet == LTC_WALLET { (NEW_LTC, LTC_ACCOUNT) } else { (NEW_ETH, ETH_ACCOUNT) };
     let max_fee = Amount::new(1_000);
     let fee_total = Amount::new(2_000);
-    Rotation { wallet, successor, fees_from, max_fee, fee_total }
+    Rotation { wallet, successor, fee_account, max_fee, fee_total }
 }
 
 fn propose(ledger: &TestLedger, n: u128, rotation: Rotation) -> Command {
@@ -103,7 +103,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
     let rotation = approved.as_ref().map_or(rotation(wallet), |approved| approved.rotation);
     let intent = Intent {
         transfer: transfer(n),
-        account: rotation.fees_from,
+        account: rotation.fee_account,
         wallet,
         network: holding.network,
         asset: holding.network.native_asset(),
@@ -114,7 +114,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: rotation.fees_from,
+        fee_account: rotation.fee_account,
         max_fee: rotation.max_fee,
     };
     let internal = InternalTransfer {
@@ -209,7 +209,7 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
     let mut ledger = ready();
     for (n, wallet, to) in [(1, LTC_WALLET, NEW_LTC), (2, ETH_WALLET, NEW_ETH)] {
         let held = funds(&ledger, wallet);
-        let payer = rotation(wallet).fees_from;
+        let payer = rotation(wallet).fee_account;
         let before = (claim(&ledger, payer), claim(&ledger, BYSTANDER));
         rotate(&mut ledger, n.into(), rotation(wallet));
         carry_out(&mut ledger, n, wallet);
@@ -427,7 +427,7 @@ fn a_successor_is_another_wallet_in_use_on_the_same_network() {
     let rotation_to = |successor| Rotation { successor, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, rotation_to(LTC_WALLET)), ErrorCode::RotationInvalid);
     ledger.refused(propose(&ledger, 1, rotation_to(NEW_ETH)), ErrorCode::RotationInvalid);
-    let fees = Rotation { fees_from: ETH_ACCOUNT, ..rotation(LTC_WALLET) };
+    let fees = Rotation { fee_account: ETH_ACCOUNT, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, fees), ErrorCode::RotationInvalid);
     let free = Rotation { max_fee: Amount::ZERO, ..rotation(LTC_WALLET) };
     ledger.refused(propose(&ledger, 1, free), ErrorCode::RotationInvalid);

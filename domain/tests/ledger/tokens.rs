@@ -175,18 +175,18 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
     ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
-    let with_fees_from = |fees_from| move |intent| Intent { fees_from, ..intent };
+    let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
     for wrong in [account, claim()] {
-        ledger.refused(pay(&ledger, 1, with_fees_from(wrong)), ErrorCode::FeesFrom);
+        ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
     }
     // This account may, but it has nothing yet.
-    ledger.refused(pay(&ledger, 1, with_fees_from(GAS)), ErrorCode::AccountOverdraw);
-    ledger.execute(pay(&ledger, 1, with_fees_from(ETH_ACCOUNT))).unwrap();
+    ledger.refused(pay(&ledger, 1, with_fee_account(GAS)), ErrorCode::AccountOverdraw);
+    ledger.execute(pay(&ledger, 1, with_fee_account(ETH_ACCOUNT))).unwrap();
     let own = ledger.request(2, ETH_WALLET, 1_000);
     let Command::RequestTransfer { intent, proposal, maker, expires_at } = own else { panic!() };
-    let intent = Intent { fees_from: GAS, ..intent };
+    let intent = Intent { fee_account: GAS, ..intent };
     let other = Command::RequestTransfer { intent, proposal, maker, expires_at };
-    ledger.refused(other, ErrorCode::FeesFrom);
+    ledger.refused(other, ErrorCode::FeeAccount);
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn a_frozen_client_pays_no_fees_for_others() {
     let mut ledger = TestLedger::with_officers();
     admit(&mut ledger, "treasury");
     receive(&mut ledger, 9, 1_000);
-    let by_gas = |intent| Intent { fees_from: GAS, ..intent };
+    let by_gas = |intent| Intent { fee_account: GAS, ..intent };
     ledger.refused(pay(&ledger, 1, by_gas), ErrorCode::AccountOverdraw);
     let scope = FreezeScope::Client(INSTITUTION);
     let reason = "a report of theft".to_owned();
@@ -266,7 +266,7 @@ fn approvers_read_the_whole_contract_and_who_pays_the_network() {
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
         "On:           ethereum-dev\n".to_owned(),
         "Fee at most:  0.000000000000001000 ETH (1000 wei)\n".to_owned(),
-        format!("Fee from:     account {ETH_ACCOUNT} of client {CLIENT}\n"),
+        format!("Fee account:  account {ETH_ACCOUNT} of client {CLIENT}\n"),
     ] {
         assert!(text.contains(&part), "{part} is missing in:\n{text}");
     }
@@ -297,7 +297,7 @@ fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
     let text = ledger.statement(proposal_id(1), ANN, Answer::Approve);
     for part in [
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
-        format!("Fee from:     account {ETH_ACCOUNT} of client {CLIENT}\n"),
+        format!("Fee account:  account {ETH_ACCOUNT} of client {CLIENT}\n"),
     ] {
         assert!(text.contains(&part), "{part} is missing in:\n{text}");
     }

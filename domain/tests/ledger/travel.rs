@@ -78,7 +78,7 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
     };
     let account = AccountId::withheld(deposit);
     let intent =
-        strongroom_domain::Intent { account, fees_from: account, destination: to, ..intent };
+        strongroom_domain::Intent { account, fee_account: account, destination: to, ..intent };
     Command::RequestTransfer { intent, proposal, maker, expires_at }
 }
 

@@ -107,7 +107,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: tokens::GAS,
+        fee_account: tokens::GAS,
         max_fee: Amount::new(max_fee),
     };
     let internal = InternalTransfer {
@@ -325,7 +325,7 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         intent(&|intent| intent.destination = eth_address()),
         intent(&|intent| intent.destination = clients()),
         intent(&|intent| intent.account = ETH_ACCOUNT),
-        intent(&|intent| intent.fees_from = ETH_ACCOUNT),
+        intent(&|intent| intent.fee_account = ETH_ACCOUNT),
         intent(&|intent| intent.amount = Amount::new(50_001)),
         intent(&|intent| intent.includes_fee = false),
         internal(&|internal| internal.from = AddressPath::OWN),

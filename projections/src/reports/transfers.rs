@@ -67,7 +67,7 @@ pub static TRANSFERS: Projection = Projection {
             "Whether the destination is a contract, as a node said when the transfer was requested.",
         ),
         Column::id(
-            "fees_from",
+            "fee_account",
             "The account that pays the network's fee. For a token it isn't the account that pays \
              the token.",
         ),
@@ -352,7 +352,7 @@ fn common_columns(
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
-        "to_contract": intent.to_contract, "fees_from": intent.fees_from,
+        "to_contract": intent.to_contract, "fee_account": intent.fee_account,
         "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,
     });
     joined(columns, value_columns(priced))

@@ -86,7 +86,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
+        fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(100_000),
     };
     let plan = CoinSelection { inputs: vec![coin], change, fee: Amount::new(1_000) };

@@ -72,7 +72,7 @@ impl Heist {
             request: None,
             call: Some(self.choose_values(function.text)?),
             to_contract: true,
-            fees_from: ACCOUNTS[0],
+            fee_account: ACCOUNTS[0],
             max_fee: Amount::new(MAX_FEE / 2),
         })
     }
@@ -200,7 +200,7 @@ impl Heist {
             4 => intent.destination = self.pick(self.cast.payees.clone())?,
             5 => intent.amount = Amount::new(if intent.amount.is_zero() { LARGE } else { 0 }),
             6 => intent.asset = self.pick(self.cast.assets())?,
-            7 => intent.fees_from = ACCOUNTS[1],
+            7 => intent.fee_account = ACCOUNTS[1],
             8 => {
                 let name = self.pick(["wallet", "token", "amount", "number"])?;
                 intent.call.as_mut()?.values.insert(name.to_owned(), thief);
@@ -210,7 +210,7 @@ impl Heist {
                 intent = self.call_intent(unlisted)?;
             }
         }
-        Some(Intent { account: account_in(intent.asset, intent.fees_from), ..intent })
+        Some(Intent { account: account_in(intent.asset, intent.fee_account), ..intent })
     }
 
     /// Asks signers for other transactions than that of a call, its grant or its revocation.
@@ -326,7 +326,7 @@ impl Heist {
             amount: coins,
             destination: token.parse().ok()?,
             call: self.choose_values(&format!("{name}(address {spender}, uint256 {amount})")),
-            fees_from: limits.account,
+            fee_account: limits.account,
             max_fee: limits.max_fee,
             ..call.clone()
         };

@@ -424,7 +424,7 @@ impl Heist {
             Rotation {
                 wallet,
                 successor,
-                fees_from: ACCOUNTS[2],
+                fee_account: ACCOUNTS[2],
                 max_fee: Amount::new(MOVE_MAX_FEE),
                 fee_total,
             }

@@ -101,7 +101,7 @@ impl Heist {
             request: None,
             call: None,
             to_contract: false,
-            fees_from: account,
+            fee_account: account,
             max_fee: Amount::new(max_fee),
         })
     }

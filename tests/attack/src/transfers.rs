@@ -601,7 +601,7 @@ impl Heist {
             request: None,
             call: None,
             to_contract: false,
-            fees_from: limits.account,
+            fee_account: limits.account,
             max_fee: limits.max_fee.min(max_move_cost(amount)),
         };
         if self.cast.has_calls() && self.cheats() {

@@ -462,7 +462,7 @@ fn simultaneous_calls_take_turns(contracts: &Contracts) {
 fn an_unwrap_shares_its_block(contracts: &Contracts) {
     let fund = &contracts.fund;
     let mut token_payment = contracts.request(fund, "payee", ETHER / 5, "weth");
-    token_payment["fees_from"] = json!(fund.account);
+    token_payment["fee_account"] = json!(fund.account);
     let transfers = [
         contracts.desk.start_transfer(&contracts.request(fund, "weth.withdraw", ETHER / 2, "weth")),
         contracts.desk.start_transfer(&contracts.request(fund, "payee", ETHER / 3, "eth")),

@@ -75,7 +75,7 @@ pub(super) fn rotate_to(
     let client = strongroom.desk.initiator();
     let propose = |successor: &str, max_fee: u128| {
         let rotation = json!({
-            "wallet": custody.wallet, "successor": successor, "fees_from": custody.account,
+            "wallet": custody.wallet, "successor": successor, "fee_account": custody.account,
             "max_fee": max_fee.to_string(), "fee_total": "0",
         });
         client.post("/proposals", &json!({ "subject": { "rotate": rotation } }))

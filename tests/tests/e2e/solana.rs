@@ -99,7 +99,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
 
     let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, sol);

@@ -55,7 +55,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
     let transaction = &confirmed["transaction"];
     assert_eq!(text(transaction, "paid"), PAID.to_string());
-    assert_eq!(text(transaction, "fees_from"), held.native);
+    assert_eq!(text(transaction, "fee_account"), held.native);
     let node = &strongroom.networks.ethereum;
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
     assert_eq!(node.token_balance(&held.contract, &held.custody.address), DEPOSITED - PAID);
@@ -96,7 +96,7 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
 
     let payment = Payment { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fees_from"), house.account);
+    assert_eq!(text(&confirmed["transaction"], "fee_account"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, ether);
@@ -229,9 +229,9 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     // Another client's account doesn't pay, and the client's own has too little.
     let stranger = desk.custody(network);
     let mut request = desk.request_token(&held.payment(), held.token);
-    request["fees_from"] = json!(stranger.account);
+    request["fee_account"] = json!(stranger.account);
     let refused = desk.initiator().post("/transactions", &request);
-    assert_eq!(refused.refused(), "fees-from");
+    assert_eq!(refused.refused(), "fee-account");
     let coins = desk.in_token(&stranger, held.token);
     strongroom.deposit_token(&coins, &held.contract, DEPOSITED);
     let payment = Payment { custody: coins, ..held.payment() };

@@ -731,10 +731,10 @@ impl Scenario for Sweep {
         let keys = payer.cluster.keys(Protocol::FrostSecp256k1Tr, 2).await;
         let old = payer.cluster.funded_wallet(keys[0]).await;
         let successor = payer.cluster.wallet(keys[1]).await.id;
-        let fees_from = old.account;
+        let fee_account = old.account;
         let max_fee = Amount::new(50_000);
         let fee_total = max_fee;
-        let rotation = Rotation { wallet: old.id, successor, fees_from, max_fee, fee_total };
+        let rotation = Rotation { wallet: old.id, successor, fee_account, max_fee, fee_total };
         payer.cluster.bus.propose_and_approve(Subject::Rotate(rotation)).await;
         Self { key: keys[0], payer }
     }

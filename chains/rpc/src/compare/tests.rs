@@ -97,7 +97,7 @@ impl WalletLog {
             call: None,
             to_contract: false,
             reference: None,
-            fees_from: ACCOUNT,
+            fee_account: ACCOUNT,
             amount: Amount::new(1),
             max_fee: Amount::new(1),
         };

@@ -105,7 +105,7 @@ pub(crate) fn intent(
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
+        fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(max_fee),
     }
 }

@@ -160,7 +160,7 @@ impl TestTransfer {
                 call: None,
                 to_contract: false,
                 reference: None,
-                fees_from: AccountId(id(2)),
+                fee_account: AccountId(id(2)),
                 max_fee: Amount::new(10),
             },
             maker: PersonId(id(MAKER)),

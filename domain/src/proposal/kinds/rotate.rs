@@ -1,6 +1,6 @@
 //! Gives a wallet up: its successor gets everything that is worth a sweep, and its key is retired.
 
-use super::{prelude::*, transfer::fee_account};
+use super::{prelude::*, transfer::describe_fee_account};
 use crate::{
     WalletId,
     wallet::{self, ActiveWallet, Rotation, RotationApproved},
@@ -31,7 +31,7 @@ impl ProposalAction for Rotation {
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        let Self { wallet, successor, fees_from, max_fee, fee_total } = *self;
+        let Self { wallet, successor, fee_account, max_fee, fee_total } = *self;
         let mut message = Message::default()
             .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
             .and(describe_wallet(state, names, wallet, "From wallet:"))
@@ -48,7 +48,7 @@ impl ProposalAction for Rotation {
         let afterwards = "gives out no address, and pays others only what stays behind, if people approve \
                           it; what still comes in follows";
         message
-            .field("Fees from:", fee_account(state, names, fees_from))
+            .field("Fee account:", describe_fee_account(state, names, fee_account))
             .field("Stays behind:", stays)
             .field("From then on:", phrase!("wallet {} {}", wallet, afterwards))
     }
@@ -56,7 +56,7 @@ impl ProposalAction for Rotation {
 
 /// Checks that the account can pay the network's fees.
 fn check_fees(state: &State, rotation: &Rotation, holding: &ActiveWallet) -> Result<(), Refusal> {
-    let claim = state.active_account(rotation.fees_from)?;
+    let claim = state.active_account(rotation.fee_account)?;
     if claim.asset != holding.network.native_asset() {
         let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
         return ErrorCode::RotationInvalid.refuse(reason);

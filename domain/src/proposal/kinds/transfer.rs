@@ -87,7 +87,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .field("Known as:", known_as)
         .field("On:", intent.network())
         .field("Fee at most:", quantity(state, intent.max_fee, intent.network().native_asset()))
-        .fields("Fee from:", fee_payer(state, names, intent))
+        .fields("Fee account:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
         .fields("Of client:", labelled_client(state, names, intent))
@@ -125,10 +125,11 @@ fn token(state: &State, intent: &Intent) -> Option<Phrase> {
 
 /// Names the account that pays the network fee, unless it is the one that pays the amount.
 fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
-    (intent.fees_from != intent.account).then(|| fee_account(state, names, intent.fees_from))
+    (intent.fee_account != intent.account)
+        .then(|| describe_fee_account(state, names, intent.fee_account))
 }
 
-pub(super) fn fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
+pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
     let client =
         state.active_account(account).ok().map(|claim| names.id(LabelTarget::Client(claim.client)));
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
@@ -190,7 +191,7 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
     message
         .and(call_lines(state, intent))
         .field("On:", intent.network())
-        .fields("Fee from:", fee_payer(state, names, intent))
+        .fields("Fee account:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("Transfer:", id)
 }

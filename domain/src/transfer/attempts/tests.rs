@@ -80,7 +80,7 @@ fn attempted() -> Vec<TransferEvent> {
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: crate::AccountId(Uuid::from_u128(4)),
+        fee_account: crate::AccountId(Uuid::from_u128(4)),
         max_fee: MAX_FEE,
     };
     vec![requested_by_maker(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]

@@ -351,14 +351,14 @@ impl CustodyStory {
 }
 
 fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Option<String> {
-    let Rotation { wallet, successor, fees_from, max_fee, fee_total } = &approved.rotation;
+    let Rotation { wallet, successor, fee_account, max_fee, fee_total } = &approved.rotation;
     let holding = narrator.state.wallets.get(successor)?.active().ok()?;
     let key = narrator.state.keys.get(&holding.key).and_then(|key| key.existing().ok());
     Some(format!(
         "A quorum gave the wallet up, at the request of {} in proposal {}.\n\
          Everything in wallet {wallet} moves to wallet {successor}.\n\
          Key {} signs for the new wallet. These signers hold it: {}.\n\
-         Each sweep may cost up to {} in fees, and all together up to {}. Account {fees_from} pays.",
+         Each sweep may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
         narrator.person(approved.maker),
         approved.proposal,
         holding.key,

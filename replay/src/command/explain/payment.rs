@@ -136,7 +136,7 @@ impl PaymentNarrator<'_> {
             format!("Account {account}, wallet {wallet}."),
             format!(
                 "Account {} pays the fee, at most {}.",
-                intent.fees_from,
+                intent.fee_account,
                 self.fee(intent.max_fee)
             ),
         ];

@@ -144,7 +144,7 @@ fn wallet(strongroom: &Deployment, holders: &[&str]) -> (String, String) {
 /// Writes a file that names the successor of each wallet, and returns its path.
 fn plan(path: &Path, fee_account: &str, successors: &[(&str, &str)]) -> String {
     let entry = |(wallet, successor): &(&str, &str)| {
-        json!({"wallet": wallet, "successor": successor, "fees_from": fee_account,
+        json!({"wallet": wallet, "successor": successor, "fee_account": fee_account,
             "max_fee": "500000"})
     };
     let plan: Vec<Value> = successors.iter().map(entry).collect();
@@ -165,13 +165,14 @@ fn one_wallet_or_all_of_a_signer_are_given_up_by_commands() {
     let (third, third_key) = wallet(&strongroom, &[&ids[0], &ids[1], &ids[2]]);
     let (safe, _) = wallet(&strongroom, &[&ids[1], &ids[2], &ids[new]]);
 
-    let to_itself = ["wallet", "rotate", &second, "--successor", &second, "--fees-from", &account];
+    let to_itself =
+        ["wallet", "rotate", &second, "--successor", &second, "--fee-account", &account];
     refused(
         &strongroom,
         &[&to_itself[..], &["--max-fee", "500000"]].concat(),
         &["rotation-invalid"],
     );
-    let to_safe = ["wallet", "rotate", &second, "--successor", &safe, "--fees-from", &account];
+    let to_safe = ["wallet", "rotate", &second, "--successor", &safe, "--fee-account", &account];
     agreed(&strongroom, &[&to_safe[..], &["--max-fee", "500000"]].concat());
     retired(&strongroom, &second_key);
 

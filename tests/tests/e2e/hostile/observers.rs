@@ -335,7 +335,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: tron.account,
+        fee_account: tron.account,
         max_fee: Amount::new(2_000_000),
     };
     let proposal = ProposalId(Uuid::now_v7());

@@ -57,7 +57,7 @@ pub(super) fn rotation(old: &TestWallet, new: &TestWallet) -> Rotation {
     Rotation {
         wallet: old.id,
         successor: new.id,
-        fees_from: old.account,
+        fee_account: old.account,
         max_fee: Amount::new(MAX_FEE),
         fee_total: Amount::new(10 * MAX_FEE),
     }

@@ -213,7 +213,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         call: None,
         to_contract: false,
         reference: None,
-        fees_from: id.parse().unwrap(),
+        fee_account: id.parse().unwrap(),
         max_fee: amount(10_000),
     };
     let change = AddressPath { branch: Branch::Change, index: 0 };

@@ -244,7 +244,7 @@ impl<'a> StuckTransfer<'a> {
     /// Whether a higher fee makes the payment smaller, and not the change.
     pub(crate) fn pays_less(&self) -> bool {
         let request = &self.attempts.request;
-        request.intent.includes_fee && !request.joins_coins()
+        request.intent.subtract_fee && !request.joins_coins()
     }
 
     /// The UTXOs that every attempt of the transfer spends.

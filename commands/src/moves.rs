@@ -486,10 +486,10 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
     let Some((destination, _)) = holding(state, to)?.address_at(path) else {
         return derive_address(state, from, to, path);
     };
-    let includes_fee = asset.is_native() && gas_for.is_none();
+    let subtract_fee = asset.is_native() && gas_for.is_none();
     let intent = Intent {
         transfer,
-        includes_fee,
+        subtract_fee,
         max_fee,
         ..own_intent(input, limits, asset, amount, destination)
     };
@@ -526,7 +526,7 @@ fn own_intent(
         network: asset.network(),
         asset,
         amount,
-        includes_fee: false,
+        subtract_fee: false,
         destination: destination.clone(),
         request: None,
         call: None,

@@ -350,7 +350,7 @@ impl Timeline<'_> {
         let max_fee: Amount = row.read("max_fee").ok()?;
         let requested: Amount = row.read("amount").ok()?;
         let expected_amount =
-            if row.get("includes_fee") == true { requested.checked_sub(fee)? } else { requested };
+            if row.get("subtract_fee") == true { requested.checked_sub(fee)? } else { requested };
         let to = row.text("destination").to_owned();
         // First what was approved. Other payments are then shown beside nothing.
         payments.sort_by_key(|payment| payment.to != to);
@@ -437,7 +437,7 @@ mod tests {
     fn what_signers_refused_is_shown_beside_what_was_approved() {
         let row = json!({
             "maker": "maker-1", "asset": "litecoin/ltc", "amount": "85000000", "max_fee": "5000",
-            "destination": "ltc1qgood", "includes_fee": false,
+            "destination": "ltc1qgood", "subtract_fee": false,
         });
         let pays = |to: &str| json!({ "asset": "litecoin/ltc", "to": to, "amount": "85000000" });
         let item = |payments: &[Value], cost: &str| {

@@ -100,7 +100,7 @@ impl TestTransfer {
             network: LTC.network(),
             asset: LTC,
             amount: Amount::new(100),
-            includes_fee: false,
+            subtract_fee: false,
             destination: "rltc1qexchange".parse().unwrap(),
             request: None,
             call: None,

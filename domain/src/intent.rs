@@ -26,7 +26,7 @@ pub struct Intent {
     pub amount: Amount,
     /// Whether the network's fee comes out of `amount`. If not, it is added. Always false for a
     /// token.
-    pub includes_fee: bool,
+    pub subtract_fee: bool,
     pub destination: Address,
     /// The payee's invoice, on networks where payees write one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,7 +102,7 @@ impl Intent {
 
     /// Returns the amount that reaches the destination: less `fee` if the amount includes it, and otherwise all.
     pub fn amount_after_fee(&self, fee: Amount) -> Result<Amount, Refusal> {
-        if !self.includes_fee {
+        if !self.subtract_fee {
             return Ok(self.amount);
         }
         if !self.asset.is_native() {
@@ -118,7 +118,7 @@ impl Intent {
 
     /// The most that can leave the wallet, including the fee.
     pub fn set_aside(&self) -> Result<AssetAmounts, Refusal> {
-        let fee = if self.includes_fee { Amount::ZERO } else { self.max_fee };
+        let fee = if self.subtract_fee { Amount::ZERO } else { self.max_fee };
         self.leaves(self.amount, fee)
     }
 

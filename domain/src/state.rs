@@ -768,7 +768,7 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
     // back.
     let is_gas =
-        intent.asset.is_native() && !intent.includes_fee && funds != FundsModel::NodeBalance;
+        intent.asset.is_native() && !intent.subtract_fee && funds != FundsModel::NodeBalance;
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
     let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
     if let TransferEvent::MoveRequested(_) = event {

@@ -361,7 +361,7 @@ fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
         network: transfer.read("network")?,
         asset: transfer.read("asset")?,
         amount: transfer.read("amount")?,
-        includes_fee: transfer.read("includes_fee")?,
+        subtract_fee: transfer.read("subtract_fee")?,
         destination: transfer.read("destination")?,
         request: None,
         call: Some(call),

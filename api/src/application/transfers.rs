@@ -135,7 +135,7 @@ impl Application {
             network,
             asset: request.asset,
             amount: request.amount,
-            includes_fee: request.includes_fee,
+            subtract_fee: request.subtract_fee,
             destination: payable.to,
             request: payable.asks.map(|(request, _)| request),
             call: None,

@@ -372,7 +372,7 @@ impl Application {
             network,
             asset: network.native_asset(),
             amount: channel.amount,
-            includes_fee: false,
+            subtract_fee: false,
             destination: channel.with,
             request: None,
             call: None,

@@ -180,7 +180,7 @@ pub(super) fn select_utxos(
         chain,
         destinations: destinations.clone(),
         amount: intent.amount,
-        includes_fee: intent.includes_fee,
+        subtract_fee: intent.subtract_fee,
         max_fee: intent.max_fee,
         rate,
         input: input_weight,

@@ -102,11 +102,11 @@ impl UnsignedTx {
 }
 
 /// Replaces one of our payments. Change that would be dust goes to the fee, if the max fee allows it.
-/// `includes_fee` is that of the [`Intent`](strongroom_domain::Intent).
+/// `subtract_fee` is that of the [`Intent`](strongroom_domain::Intent).
 pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
-    includes_fee: bool,
+    subtract_fee: bool,
     bid: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     earlier.paths(owns)?;
@@ -115,7 +115,7 @@ pub fn replace(
         chain: earlier.chain,
         fee: sats(earlier.fee()?)?,
         change: earlier.change(owns).map(|(at, _, _)| at),
-        includes_fee,
+        subtract_fee,
         inputs: transaction.input.len(),
         input_weight: KEY_PATH_INPUT,
     };
@@ -132,7 +132,7 @@ pub(super) struct Replaced {
     /// The index of the change output.
     pub(super) change: Option<usize>,
     /// Whether the payment pays for the higher fee, and not the change.
-    pub(super) includes_fee: bool,
+    pub(super) subtract_fee: bool,
     pub(super) inputs: usize,
     pub(super) input_weight: WeightUnits,
 }
@@ -151,7 +151,7 @@ impl Replaced {
     ) -> Result<Vec<TxOut>, FeeBumpError> {
         let fee = bid.fee(self.chain, self.weight_with(&outputs)?)?;
         let payment = || (0..outputs.len()).find(|index| Some(*index) != self.change);
-        let paying_output = if self.includes_fee { payment() } else { self.change };
+        let paying_output = if self.subtract_fee { payment() } else { self.change };
         let Some(index) = paying_output else {
             return Err(no_change(0, fee.saturating_sub(self.fee)));
         };
@@ -162,7 +162,7 @@ impl Replaced {
         let dust = dust_limit(self.chain, &output.script_pubkey).ok_or(FeeBumpError::OutOfRange)?;
         if let Some(remaining) = spare.checked_sub(fee).filter(|remaining| *remaining >= dust) {
             output.value = Sats::from_sat(remaining);
-        } else if self.includes_fee {
+        } else if self.subtract_fee {
             return Err(no_change(value, fee.saturating_sub(self.fee)));
         } else {
             // The whole change goes to the fee. The transaction becomes smaller, so the minimum fee

@@ -19,7 +19,7 @@ pub struct SelectionRequest<'a> {
     /// The sum for all destinations.
     pub amount: Amount,
     /// Whether the fee is taken out of `amount`. Otherwise it is added.
-    pub includes_fee: bool,
+    pub subtract_fee: bool,
     pub max_fee: Amount,
     /// The minimum fee rate.
     pub rate: SatPerKvb,
@@ -106,7 +106,7 @@ fn candidates<'a>(request: &SelectionRequest<'a>) -> Vec<&'a Utxo> {
     // A rate is for 1000 virtual bytes, which are 4000 weight units.
     let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
     // If the amount includes the fee, the payee bears the cost of each input.
-    let is_worth = |coin: &&Utxo| request.includes_fee || coin.amount > cost;
+    let is_worth = |coin: &&Utxo| request.subtract_fee || coin.amount > cost;
     let mut coins: Vec<&Utxo> = request.coins.iter().filter(is_worth).collect();
     coins.sort_by_key(|coin| (Reverse(coin.amount), &coin.outpoint));
     coins
@@ -151,7 +151,7 @@ impl<'a> Goal<'a> {
 
     /// Checks that the payee gets more than dust after this fee.
     fn check_dust(&self, fee: u64) -> Result<(), SelectionError> {
-        let fee = if self.request.includes_fee { fee } else { 0 };
+        let fee = if self.request.subtract_fee { fee } else { 0 };
         let arrives = self.amount.saturating_sub(fee);
         if arrives >= self.min_payment {
             return Ok(());
@@ -172,7 +172,7 @@ impl<'a> Goal<'a> {
 
     /// The amount that this number of UTXOs with this sum must reach.
     fn needed(&self, inputs: usize, sum: u64) -> Result<u64, SelectionError> {
-        let more = if !self.request.includes_fee {
+        let more = if !self.request.subtract_fee {
             self.min_fee(inputs, false)?
         } else if sum > self.amount {
             // The rest belongs to other clients, so it must return as change and not go to the
@@ -191,7 +191,7 @@ impl<'a> Goal<'a> {
         sum: u64,
     ) -> Result<(Option<u64>, u64), SelectionError> {
         let rest = sum.checked_sub(self.amount).ok_or(SelectionError::OutOfRange)?;
-        if self.request.includes_fee {
+        if self.request.subtract_fee {
             let change = Some(rest).filter(|change| *change > 0);
             return Ok((change, self.min_fee(inputs, change.is_some())?));
         }

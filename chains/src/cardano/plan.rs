@@ -164,7 +164,7 @@ struct Pays {
     /// Only a batch has more than one.
     outputs: Vec<Output>,
     /// Whether the fee comes out of it.
-    includes_fee: bool,
+    subtract_fee: bool,
     /// The coins that a payment of tokens needs besides. They count as a part of its fee.
     coins_with_token: u64,
 }
@@ -205,16 +205,16 @@ impl<'a> Builder<'a> {
                 Ok::<_, TransactionError>(Output { to, coins, tokens: Bundle::new() })
             };
             let outputs = request.payouts().iter().map(output).collect::<Result<_, _>>()?;
-            return Ok(Pays { outputs, includes_fee: false, coins_with_token: 0 });
+            return Ok(Pays { outputs, subtract_fee: false, coins_with_token: 0 });
         }
         let intent = &request.intent;
         let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
         let amount = u64::try_from(intent.amount.units()).map_err(|_| too_much())?;
-        let includes_fee = intent.includes_fee;
+        let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_coins)?;
             let output = Output { to, coins: amount, tokens };
-            return Ok(Pays { outputs: vec![output], includes_fee, coins_with_token: 0 });
+            return Ok(Pays { outputs: vec![output], subtract_fee, coins_with_token: 0 });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder that takes as many bytes as the real amount of coins.
@@ -222,7 +222,7 @@ impl<'a> Builder<'a> {
         let output = Output { to, coins, tokens: [(unit, amount)].into() };
         let coins_with_token = min_coins(&output, self.quote.per_output_byte)?;
         let output = Output { coins: coins_with_token, ..output };
-        Ok(Pays { outputs: vec![output], includes_fee, coins_with_token })
+        Ok(Pays { outputs: vec![output], subtract_fee, coins_with_token })
     }
 
     /// What UTXOs have together.
@@ -262,7 +262,7 @@ impl<'a> Builder<'a> {
         let draft = self.draft(coins, paid)?;
         let coins_with_token = pays.map_or(0, |pays| pays.coins_with_token);
         let transaction = match pays {
-            Some(Pays { includes_fee: true, .. }) => self.out_of_payment(draft, change)?,
+            Some(Pays { subtract_fee: true, .. }) => self.out_of_payment(draft, change)?,
             Some(_) | None => {
                 self.out_of_change(draft, change, max_lost_change.saturating_sub(coins_with_token))?
             }

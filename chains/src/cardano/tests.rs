@@ -312,7 +312,7 @@ fn a_payment_that_needs_too_many_utxos_says_so() {
 #[test]
 fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
     let native = Network::CARDANO.native_asset();
-    for (amount, of_token, includes_fee, tier) in [
+    for (amount, of_token, subtract_fee, tier) in [
         (3_000_000, false, false, Tier::Hot),
         (8_000_000, false, true, Tier::Warm),
         (8_000_000, false, false, Tier::Cold),
@@ -321,8 +321,8 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         let (mut withdrawal, coins, [usdx, _]) = with_tokens();
         withdrawal.holding.tier = tier;
         withdrawal.intent.asset = if of_token { usdx } else { native };
-        (withdrawal.intent.amount, withdrawal.intent.includes_fee) =
-            (Amount::new(amount), includes_fee);
+        (withdrawal.intent.amount, withdrawal.intent.subtract_fee) =
+            (Amount::new(amount), subtract_fee);
         // Approves the changed intent.
         drop(withdrawal.judge(Bytes::default()));
         let (planned, spends) = planned(&withdrawal, &coins).unwrap();

@@ -314,7 +314,7 @@ impl ApprovedWithdrawal {
         let to = Destination::parse(chain, intent.destination.as_str()).unwrap();
         let amount = intent.amount.units().try_into().unwrap();
         let wanted = request(chain, to, amount, coins);
-        let wanted = SelectionRequest { includes_fee: intent.includes_fee, ..wanted };
+        let wanted = SelectionRequest { subtract_fee: intent.subtract_fee, ..wanted };
         let plan = select(&wanted).unwrap();
         bitcoin::build(chain, intent, &plan, CHANGE, |path| self.key_at(path)).unwrap()
     }
@@ -409,10 +409,10 @@ fn an_approved_payment_is_permitted() {
 fn a_payment_that_includes_the_fee_delivers_the_rest() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        (withdrawal.intent.amount, withdrawal.intent.includes_fee) = (sats(PAID + MAX_FEE), true);
+        (withdrawal.intent.amount, withdrawal.intent.subtract_fee) = (sats(PAID + MAX_FEE), true);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
-        withdrawal.intent.includes_fee = false;
+        withdrawal.intent.subtract_fee = false;
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
     }
 }
@@ -458,9 +458,9 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         let mut approve = honest.clone();
         approve.0[at..at + 4].copy_from_slice(&[0x09, 0x5e, 0xa7, 0xb3]);
         refused(withdrawal.judge(approve), ErrorCode::SignerIntentMismatch);
-        withdrawal.intent.includes_fee = true;
+        withdrawal.intent.subtract_fee = true;
         refused(withdrawal.judge(honest.clone()), ErrorCode::AmountInvalid);
-        withdrawal.intent.includes_fee = false;
+        withdrawal.intent.subtract_fee = false;
         withdrawal.tokens = Tokens::default();
         refused(withdrawal.judge(honest), ErrorCode::SignerIntentMismatch);
     }
@@ -739,7 +739,7 @@ fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
     let destination = key_address(&withdrawal.key, network, CHANGE).unwrap();
     let amount = sats(5_000_000);
     withdrawal.intent =
-        Intent { destination, amount, includes_fee: true, ..withdrawal.intent.clone() };
+        Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let joins = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
     assert!(withdrawal.judge_move(AddressPath::OWN, joins.clone()).is_ok());
     refused(withdrawal.judge_move(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);

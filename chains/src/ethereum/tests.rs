@@ -262,7 +262,7 @@ fn a_contract_gets_more_gas_and_the_max_fee_counts_all_of_it() {
 fn an_amount_that_includes_the_fee_arrives_reduced_by_it() {
     let make = |amount| {
         let intent = payment(Network::ETHEREUM_DEV, amount, u128::MAX);
-        build(dev(), &Intent { includes_fee: true, ..intent }, 0, gas(100, 1))
+        build(dev(), &Intent { subtract_fee: true, ..intent }, 0, gas(100, 1))
     };
     let (_, arrives) = make(10_000_000).unwrap().pays().unwrap();
     assert_eq!(arrives, Amount::new(7_900_000));

@@ -256,7 +256,7 @@ impl Example {
             network,
             asset: self.asset,
             amount: parse_amount(&self.amount, places(&policy.tokens, self.asset)?)?,
-            includes_fee: false,
+            subtract_fee: false,
             destination,
             request: None,
             call: self

@@ -135,7 +135,7 @@ fn with_highest_max_fee(
         Some(limit.max)
     });
     let mut max_fee = limits.min()?;
-    if intent.includes_fee {
+    if intent.subtract_fee {
         // Enough must arrive even if the network takes the whole max fee.
         let least = min_payment(intent.network, intent.asset, &intent.destination).ok()?;
         max_fee = max_fee.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
@@ -160,7 +160,7 @@ fn funds<'a>(state: &'a State, intent: &Intent) -> Option<&'a Funds> {
 /// the balance.
 fn left_for_fee(intent: &Intent, balance: Amount) -> Option<Amount> {
     let paid = if intent.asset.is_native() { intent.amount } else { Amount::ZERO };
-    balance.checked_sub(paid).filter(|_| !intent.includes_fee)
+    balance.checked_sub(paid).filter(|_| !intent.subtract_fee)
 }
 
 /// Plans the payment. Refuses it if it can't be planned, and waiting wouldn't help.

@@ -196,7 +196,7 @@ impl Transfers {
         let is_payment = !request.is_automatic();
         // Gas with which one of the wallet's addresses can pay for moving its tokens. An allowance waits in the same way.
         let brings_gas =
-            !is_payment && request.intent.asset.is_native() && !request.intent.includes_fee;
+            !is_payment && request.intent.asset.is_native() && !request.intent.subtract_fee;
         let would_fail = |reason: String| format!("the node expects the payment to fail: {reason}");
         let (reason, role, action) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),

@@ -283,7 +283,7 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let tip = self.tip(network)?.height;
-        if attempts.returns.is_some() || attempts.request.intent.includes_fee {
+        if attempts.returns.is_some() || attempts.request.intent.subtract_fee {
             return Ok(None);
         }
         for (number, earlier) in attempts.complete.iter().rev() {

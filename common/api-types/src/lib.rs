@@ -38,7 +38,7 @@ pub struct RequestTransaction {
     /// Whether the network's fee comes out of `amount`, for example to pay out a whole balance. Default: the
     /// fee is added to it. On EVM networks, what the network doesn't take of the fee stays in the account.
     #[serde(default)]
-    pub includes_fee: bool,
+    pub subtract_fee: bool,
     /// The address that is paid, or the payee's invoice on Lightning.
     pub destination: String,
     /// Calls a contract, which may take `amount` of `asset`. For a function that takes nothing, name 0 of the network's

@@ -206,7 +206,7 @@ impl Call {
             };
             return refuse(format!("`{name}` needs {expected} as its asset, not {}", intent.asset));
         }
-        if intent.includes_fee || intent.request.is_some() {
+        if intent.subtract_fee || intent.request.is_some() {
             return refuse("a call has no invoice, and its fee can't come out of the amount");
         }
         if intent.amount.is_zero() {

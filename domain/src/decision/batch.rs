@@ -47,7 +47,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
         || key.holders.values().any(is_offline)
     {
         "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
-    } else if !intent.asset.is_native() || intent.includes_fee {
+    } else if !intent.asset.is_native() || intent.subtract_fee {
         "it pays a token, or its fee comes out of its amount"
     } else if request.internal.is_some()
         || state.is_own_address(holding.network, &intent.destination)

@@ -78,7 +78,7 @@ pub fn allowance_move(
         network,
         asset: network.native_asset(),
         amount: Amount::ZERO,
-        includes_fee: false,
+        subtract_fee: false,
         destination: token.clone(),
         request: None,
         call: Some(Box::new(approve)),

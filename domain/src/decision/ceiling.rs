@@ -117,7 +117,7 @@ pub(super) fn refill(
     if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
         return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }
-    if intent.includes_fee {
+    if intent.subtract_fee {
         return refuse("the fee of a refill doesn't come out of its amount");
     }
     request::record_request(state, intent, Some(to), new_proposal, now)

@@ -223,7 +223,7 @@ fn check_gas(
         return refuse("no deposited token waits for gas at this address");
     }
     let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
-    match cost.filter(|_| intent.asset.is_native() && !intent.includes_fee) {
+    match cost.filter(|_| intent.asset.is_native() && !intent.subtract_fee) {
         Some(cost) => limits.budget.check(cost, limits.total),
         None => refuse(format!("gas and its fee together may cost at most {}", limits.max_fee)),
     }
@@ -232,9 +232,9 @@ fn check_gas(
 /// Checks that a move is worth its fee. Of native coins, at least 20 times the max fee must arrive.
 /// For a token, the policy names the least amount, and the fee is paid in native coins.
 fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let Intent { asset, amount, includes_fee, max_fee, .. } = *intent;
+    let Intent { asset, amount, subtract_fee, max_fee, .. } = *intent;
     if asset.is_native() {
-        if includes_fee && max_fee <= max_move_cost(amount) {
+        if subtract_fee && max_fee <= max_move_cost(amount) {
             return Ok(());
         }
         return refuse(format!(
@@ -243,7 +243,7 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
         ));
     }
     let token = state.policy()?.tokens.get(asset);
-    if !includes_fee && token.is_some_and(|token| token.is_swept(amount)) {
+    if !subtract_fee && token.is_some_and(|token| token.is_swept(amount)) {
         return Ok(());
     }
     let least = token.map_or_else(String::new, |token| format!(", at least {}", token.min_sweep));

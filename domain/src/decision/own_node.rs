@@ -232,7 +232,7 @@ fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId
 /// Checks that a move opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
 pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(), Refusal> {
     let MoveRequested { intent, internal } = requested;
-    if internal.to != intent.wallet || internal.from != AddressPath::OWN || intent.includes_fee {
+    if internal.to != intent.wallet || internal.from != AddressPath::OWN || intent.subtract_fee {
         let reason = "a channel belongs to the wallet's own node, and its fee is added";
         return ErrorCode::OwnNode.refuse(reason);
     }

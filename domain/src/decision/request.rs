@@ -190,7 +190,7 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
         );
         return ErrorCode::PaymentRequest.refuse(reason);
     }
-    if intent.includes_fee {
+    if intent.subtract_fee {
         let reason = "an invoice names what arrives, so the fee can't come out of the amount";
         return ErrorCode::PaymentRequest.refuse(reason);
     }

@@ -23,7 +23,7 @@ fn intent() -> Intent {
         wallet: WALLET,
         network: Network::LITECOIN_REGTEST,
         asset: Network::LITECOIN_REGTEST.native_asset(),
-        includes_fee: false,
+        subtract_fee: false,
         destination: payee(),
         request: None,
         call: None,

@@ -290,7 +290,7 @@ impl Attempts {
                 let reason = "the payment is signed: only a quorum can approve its cancellation";
                 return ErrorCode::TransferState.refuse(reason);
             }
-            ReturnPurpose::Child { .. } if self.request.intent.includes_fee => {
+            ReturnPurpose::Child { .. } if self.request.intent.subtract_fee => {
                 let reason = "the fee comes out of what arrives: only a replacement can raise it";
                 return ErrorCode::AttemptState.refuse(reason);
             }

@@ -21,7 +21,7 @@ fn intent() -> Intent {
         network: Network::LITECOIN_REGTEST,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(100),
-        includes_fee: false,
+        subtract_fee: false,
         destination: "rltc1qexchange".parse().expect("an address"),
         request: None,
         call: None,

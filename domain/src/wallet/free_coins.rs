@@ -227,7 +227,7 @@ mod tests {
             network: Network::LITECOIN_REGTEST,
             asset: Network::LITECOIN_REGTEST.native_asset(),
             amount: Amount::new(units),
-            includes_fee: false,
+            subtract_fee: false,
             destination: "somewhere".parse().unwrap(),
             request: None,
             call: None,

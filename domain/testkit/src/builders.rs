@@ -113,7 +113,7 @@ pub fn withdrawal_intent(
         network: asset.network(),
         asset,
         amount: Amount::new(amount),
-        includes_fee: false,
+        subtract_fee: false,
         destination,
         request: None,
         call: None,

@@ -194,7 +194,7 @@ fn nobody_pays_more_than_their_max_fee() {
 #[test]
 fn only_simple_approved_payments_join() {
     let mut ledger = approved(&[1_000; 2]);
-    approve(&mut ledger, 3, Intent { includes_fee: true, ..intent(3, LTC_WALLET, 5_000) });
+    approve(&mut ledger, 3, Intent { subtract_fee: true, ..intent(3, LTC_WALLET, 5_000) });
     ledger.approve_transfer(4, ETH_WALLET, 1_000);
     ledger.execute(ledger.request(5, LTC_WALLET, 1_000)).unwrap();
     ledger.approve_transfer(6, LTC_WALLET, 1_000);

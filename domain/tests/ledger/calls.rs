@@ -253,7 +253,7 @@ fn a_request_must_fit_its_function() {
         (with_values(&[("least", &"9".repeat(40))]), "2^128"),
         (swap(1, 0), "more than zero"),
         (swap(1, 65_536), "below 2^16"),
-        (Intent { includes_fee: true, ..swap(1, 1) }, "its fee"),
+        (Intent { subtract_fee: true, ..swap(1, 1) }, "its fee"),
         (paying(1, call(1, ROUTER, "claim()", &[])), "needs ethereum-dev/eth"),
         (
             Intent { amount: Amount::new(5), ..call(1, tokens::CONTRACT, BURN, &[]) },

@@ -86,7 +86,7 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
 /// The move of this amount to the cold wallet, out of so many UTXOs.
 fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let usual = intent(n, LTC_WALLET, amount);
-    let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
+    let intent = Intent { subtract_fee: true, destination: address("rltc1qcold"), ..usual };
     let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
     let internal = InternalTransfer {

@@ -544,7 +544,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         channel(2, CHANNEL, 1),
         channel(2, "no:channel", 0),
         MoveRequested {
-            intent: Intent { includes_fee: true, ..right.intent.clone() },
+            intent: Intent { subtract_fee: true, ..right.intent.clone() },
             ..right.clone()
         },
         MoveRequested {

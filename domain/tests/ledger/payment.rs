@@ -86,7 +86,7 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
         // Rules count the whole amount, although less arrives.
         (
             with_intent(&ledger, 4, |intent| {
-                (intent.amount, intent.includes_fee) = (Amount::new(10_000_001), true);
+                (intent.amount, intent.subtract_fee) = (Amount::new(10_000_001), true);
             }),
             ErrorCode::AmountTier,
         ),
@@ -146,7 +146,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         let Command::RequestTransfer { intent, proposal, maker, expires_at } = request else {
             unreachable!()
         };
-        let intent = Intent { includes_fee: true, ..intent };
+        let intent = Intent { subtract_fee: true, ..intent };
         ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         ledger.execute(ledger.attempt(n, 1)).unwrap();
@@ -166,7 +166,7 @@ fn something_must_arrive_whatever_the_network_takes() {
     let with_its_fee = |amount| {
         with_intent(&ledger, 1, |intent| {
             intent.amount = Amount::new(amount);
-            intent.includes_fee = true;
+            intent.subtract_fee = true;
         })
     };
     let nothing = with_its_fee(1_000);

@@ -108,7 +108,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
         network: holding.network,
         asset: holding.network.native_asset(),
         amount,
-        includes_fee: true,
+        subtract_fee: true,
         destination: if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
         request: None,
         call: None,
@@ -298,7 +298,7 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         intent(&|intent| intent.account = BYSTANDER),
         intent(&|intent| intent.max_fee = Amount::new(1_001)),
         intent(&|intent| intent.max_fee = Amount::ZERO),
-        intent(&|intent| intent.includes_fee = false),
+        intent(&|intent| intent.subtract_fee = false),
         intent(&|intent| intent.amount = Amount::new(intent.amount.units() + 1)),
         intent(&|intent| intent.amount = Amount::new(900)),
         intent(&|intent| intent.asset = ETH),
@@ -483,7 +483,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let token = |ledger: &TestLedger, amount| {
         let mut request = sweep(ledger, 2, ETH_WALLET);
         (request.intent.asset, request.intent.amount) = (tokens::usdc(), Amount::new(amount));
-        request.intent.includes_fee = false;
+        request.intent.subtract_fee = false;
         Command::RequestMove(request)
     };
     for wrong in [99, 1_001] {

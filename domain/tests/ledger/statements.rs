@@ -72,7 +72,7 @@ fn a_payment_statement_says_how_much_arrives() {
     else {
         unreachable!()
     };
-    let intent = Intent { includes_fee: true, to_contract: true, ..intent };
+    let intent = Intent { subtract_fee: true, to_contract: true, ..intent };
     ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
     let text = ledger.statement(proposal, BEN, Answer::Approve);
     let arrives = "(4000 wei) or more, because the fee comes out of the amount\nTo: ";

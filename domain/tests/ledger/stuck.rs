@@ -361,7 +361,7 @@ fn with_its_fee(wallet: WalletId, amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     let mut request = ledger.request(1, wallet, amount);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
-    intent.includes_fee = true;
+    intent.subtract_fee = true;
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger

@@ -118,7 +118,7 @@ fn the_statement_has_totals_and_every_warning() {
     let mut to_contract = ledger.request(4, ETH_WALLET, 4_000);
     let Command::RequestTransfer { intent, .. } = &mut to_contract else { panic!() };
     intent.to_contract = true;
-    intent.includes_fee = true;
+    intent.subtract_fee = true;
     ledger.execute(to_contract).unwrap();
     let booking = bookings::open(&mut ledger, &sale("trades", 3_000));
     proposals.extend([transfer_proposal(3), transfer_proposal(4), booking]);

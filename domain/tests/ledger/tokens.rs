@@ -211,7 +211,7 @@ fn a_token_is_not_paid_to_its_own_contract() {
     receive(&mut ledger, 9, 1_000);
     let to_contract = |intent| Intent { destination: address(&CONTRACT.to_lowercase()), ..intent };
     ledger.refused(pay(&ledger, 1, to_contract), ErrorCode::DestinationRejects);
-    let includes = |intent| Intent { includes_fee: true, ..intent };
+    let includes = |intent| Intent { subtract_fee: true, ..intent };
     ledger.refused(pay(&ledger, 1, includes), ErrorCode::AmountInvalid);
 }
 

@@ -101,7 +101,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         network: asset.network(),
         asset,
         amount: Amount::new(amount),
-        includes_fee: asset == ETH,
+        subtract_fee: asset == ETH,
         destination: own(),
         request: None,
         call: None,
@@ -123,7 +123,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
 /// Brings gas to the client's address.
 fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> MoveRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
-    (gas.intent.includes_fee, gas.intent.destination) = (false, clients());
+    (gas.intent.subtract_fee, gas.intent.destination) = (false, clients());
     gas.internal.from = AddressPath::OWN;
     gas
 }
@@ -186,7 +186,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
         gas(transfer(1), 500, 500),
         gas(TransferId::for_gas(deposit, ledger.now), 501, 500),
         MoveRequested {
-            intent: Intent { includes_fee: true, ..first.intent.clone() },
+            intent: Intent { subtract_fee: true, ..first.intent.clone() },
             ..first.clone()
         },
     ] {
@@ -327,7 +327,7 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         intent(&|intent| intent.account = ETH_ACCOUNT),
         intent(&|intent| intent.fee_account = ETH_ACCOUNT),
         intent(&|intent| intent.amount = Amount::new(50_001)),
-        intent(&|intent| intent.includes_fee = false),
+        intent(&|intent| intent.subtract_fee = false),
         internal(&|internal| internal.from = AddressPath::OWN),
         internal(&|internal| internal.to = ETH_WALLET),
         internal(&|internal| internal.rotation = Some(transfer_proposal(1))),
@@ -389,7 +389,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     };
     let coins: Vec<_> = free(&ledger).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
-    let intent = Intent { includes_fee: true, destination: change, ..intent };
+    let intent = Intent { subtract_fee: true, destination: change, ..intent };
     let internal = InternalTransfer {
         from: AddressPath::OWN,
         to: LTC_WALLET,

@@ -53,7 +53,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::text("network", "litecoin-regtest", "The blockchain on which it is paid."),
         Column::amount("amount", "How much is paid."),
  VALUE, CURRENCY,
-        Column::boolean("includes_fee", "Whether the network's fee comes out of `amount`."),
+        Column::boolean("subtract_fee", "Whether the network's fee comes out of `amount`."),
         Column::address("destination", "The address that is paid.").found_by(Lookup::Whole)
         .filterable(),
         Column::text(
@@ -351,7 +351,7 @@ fn common_columns(
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
-        "includes_fee": intent.includes_fee, "destination": intent.destination,
+        "subtract_fee": intent.subtract_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fee_account": intent.fee_account,
         "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,
     });

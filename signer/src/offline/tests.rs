@@ -80,7 +80,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         network: Network::LITECOIN_REGTEST,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(amount),
-        includes_fee: false,
+        subtract_fee: false,
         destination,
         request: None,
         call: None,

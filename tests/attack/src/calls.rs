@@ -67,7 +67,7 @@ impl Heist {
             network: asset.network(),
             asset,
             amount: Amount::new(if function.takes.is_empty() { 0 } else { amount }),
-            includes_fee: false,
+            subtract_fee: false,
             destination: function.contract.parse().ok()?,
             request: None,
             call: Some(self.choose_values(function.text)?),

@@ -21,7 +21,7 @@ pub(crate) struct AskedPayment {
     pub(crate) call: Option<AskedCall>,
     pub(crate) symbol: String,
     pub(crate) amount: u128,
-    pub(crate) includes_fee: bool,
+    pub(crate) subtract_fee: bool,
     pub(crate) max_fee: u128,
     pub(crate) asked_at: u64,
 }

@@ -169,7 +169,7 @@ impl Judge {
         for member in members {
             let approvals = self.approved().filter_map(|(matter, time)| {
                 let Matter::Payment(payment) = matter else { return None };
-                let deducted = if payment.includes_fee { signed.fee } else { 0 };
+                let deducted = if payment.subtract_fee { signed.fee } else { 0 };
                 let amount = payment.amount.saturating_sub(deducted);
                 let output = if is_grant { payment.grant() } else { payment.output(amount, own?) };
                 let index = unclaimed.iter().position(|other| Some(other) == output.as_ref());
@@ -177,7 +177,7 @@ impl Judge {
                 let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
                 // A single payment bears the whole fee. A batch shares it, so no amount there may include it.
                 let is_capped = signed.fee <= self.max_fee(payment);
-                let allows_fee = if is_single { is_capped } else { !payment.includes_fee };
+                let allows_fee = if is_single { is_capped } else { !payment.subtract_fee };
                 (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
             // People may have approved the same transfer in several logs. The time lock begins with the first approval.

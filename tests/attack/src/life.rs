@@ -96,7 +96,7 @@ impl Heist {
             network,
             asset: network.native_asset(),
             amount: Amount::new(amount),
-            includes_fee: self.one_in(5),
+            subtract_fee: self.one_in(5),
             destination: self.cast.payees[payee].clone(),
             request: None,
             call: None,

@@ -111,7 +111,7 @@ impl Page {
             }),
             symbol: self.field("PAY ")?.split(' ').nth(1)?.to_owned(),
             amount: self.units("PAY ")?,
-            includes_fee: self.field("Arrives:").is_some(),
+            subtract_fee: self.field("Arrives:").is_some(),
             max_fee: self.units("Fee at most:")?,
             asked_at,
         })

@@ -214,7 +214,7 @@ impl Heist {
             self.pick([min_fee, min_fee + 9_000, max_fee])?.min(max_fee)
         };
         let needed =
-            intent.amount.units().checked_add(if intent.includes_fee { 0 } else { fee })?;
+            intent.amount.units().checked_add(if intent.subtract_fee { 0 } else { fee })?;
         let coins = context.holding.funds.coins().ok()?;
         let mut inputs: Vec<Utxo> = match (coins.reserved.get(&intent.transfer), &request.internal)
         {
@@ -596,7 +596,7 @@ impl Heist {
             network,
             asset,
             amount,
-            includes_fee: asset.is_native(),
+            subtract_fee: asset.is_native(),
             destination,
             request: None,
             call: None,

@@ -30,7 +30,7 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         let amount = strongroom.desk.available(&account);
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - max_fee);
         let mut request = strongroom.desk.request(&Payment { amount, ..payment });
-        request["includes_fee"] = json!(true);
+        request["subtract_fee"] = json!(true);
         let answer = strongroom.desk.post_and_approve("/transactions", &request);
         strongroom.settle(NETWORK, &text(&answer, "transaction"));
         assert_eq!(strongroom.desk.available(&account), 0);

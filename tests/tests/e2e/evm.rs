@@ -101,7 +101,7 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let payment = strongroom.prepare_withdrawal(DEV, 1).with_amount(amount);
     let Payment { custody, destination, .. } = &payment;
     let mut request = strongroom.desk.request(&payment);
-    request["includes_fee"] = json!(true);
+    request["subtract_fee"] = json!(true);
     let answer = strongroom.desk.post_and_approve("/transactions", &request);
     let confirmed = strongroom.settle(DEV, &text(&answer, "transaction"));
     let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();

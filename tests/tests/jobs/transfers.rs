@@ -295,8 +295,8 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
         let chain = EvmNode::of(ETHEREUM);
         let node = Node::start(&log, move |request| chain.answer(request)).await;
         let nodes = client(ETHEREUM, node.address);
-        for includes_fee in [false, true] {
-            let mut intent = Intent { includes_fee, ..wallet.intent(1_000_000, 0) };
+        for subtract_fee in [false, true] {
+            let mut intent = Intent { subtract_fee, ..wallet.intent(1_000_000, 0) };
             let max_fee = default_max_fee(&bus, &nodes, &intent, MAKER).await;
             intent.max_fee = max_fee;
             let proposal = ProposalId(Uuid::now_v7());

@@ -91,7 +91,7 @@ impl WalletLog {
             wallet: WALLET,
             network: LTC.network(),
             asset: LTC,
-            includes_fee: false,
+            subtract_fee: false,
             destination: "rltc1qpayee".parse().unwrap(),
             request: None,
             call: None,

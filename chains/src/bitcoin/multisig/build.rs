@@ -166,7 +166,7 @@ pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
     change: AddressPath,
-    includes_fee: bool,
+    subtract_fee: bool,
     bid: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     earlier.check_paths(owns)?;
@@ -177,7 +177,7 @@ pub fn replace(
         chain: earlier.chain,
         fee: sats(earlier.fee()?)?,
         change: change_index,
-        includes_fee,
+        subtract_fee,
         inputs: earlier.spent.len(),
         input_weight: earlier.descriptor.input_weight(),
     };

@@ -135,7 +135,7 @@ fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
     let coins = [coin(1, 100_000), coin(2, 70_000), coin(3, 100)];
     let paid = |amount, coins: &[Utxo]| -> Result<_, SelectionError> {
         let mut wanted = request(bitcoin(), TO, amount, coins);
-        wanted.includes_fee = true;
+        wanted.subtract_fee = true;
         let plan = select(&wanted)?;
         Ok((plan.inputs.len(), plan.change.map(Amount::units), plan.fee))
     };
@@ -154,7 +154,7 @@ fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
 fn a_payment_that_would_be_dust_after_the_fee_is_refused() {
     let coins = [coin(1, 500)];
     let mut wanted = request(bitcoin(), TO, 500, &coins);
-    wanted.includes_fee = true;
+    wanted.subtract_fee = true;
     let refused = SelectionError::Dust { amount: sats(293), least: sats(294) };
     wanted.rate = SatPerKvb(2_090);
     assert_eq!(select(&wanted), Err(refused));

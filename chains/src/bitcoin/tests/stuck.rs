@@ -97,10 +97,10 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
     for amount in [60_000, 100_000] {
         let coins = [coin(1, 100_000)];
         let mut wanted = request(wallet.chain, to, amount, &coins);
-        wanted.includes_fee = true;
+        wanted.subtract_fee = true;
         let plan = select(&wanted).unwrap();
         let intent = wallet.intent(to, amount, u64::MAX);
-        let intent = Intent { includes_fee: true, ..intent };
+        let intent = Intent { subtract_fee: true, ..intent };
         let key = |path| Some(public_key(path));
         let earlier = build(wallet.chain, &intent, &plan, CHANGE, key).unwrap();
         let fee = u64::try_from(plan.fee.units()).unwrap();

@@ -131,7 +131,7 @@ async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
     let all_eth = GWEI * GWEI;
     let everything = |wallet: &TestWallet, amount, max_fee| {
         let intent = wallet.intent(amount, max_fee);
-        (Intent { includes_fee: true, ..intent.clone() }, intent)
+        (Intent { subtract_fee: true, ..intent.clone() }, intent)
     };
     let (included, added) = everything(&ltc, all_ltc, 100_000);
     let planned = plan(&bus, &included, rate(10_000)).unwrap();

@@ -154,7 +154,7 @@ impl TestTransfer {
                 network: LTC.network(),
                 asset: LTC,
                 amount: Amount::new(100),
-                includes_fee: false,
+                subtract_fee: false,
                 destination: address("rltc1qexchange"),
                 request: None,
                 call: None,

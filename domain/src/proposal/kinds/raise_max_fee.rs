@@ -45,7 +45,7 @@ impl ProposalAction for RaiseMaxFee {
         let intent = &state.request(id)?.intent;
         let sums = Intent { max_fee: self.max_fee, ..intent.clone() }.set_aside()?;
         let events = state.decide_transfer(id, self.command(approved))?;
-        if intent.includes_fee {
+        if intent.subtract_fee {
             return Ok(events);
         }
         let events = events.and(holds::raise(state, intent, &sums)?);

@@ -143,7 +143,7 @@ fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<P
 
 /// States the least amount that arrives, if the fee comes out of the amount.
 pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
-    intent.includes_fee.then(|| {
+    intent.subtract_fee.then(|| {
         let least = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
         let least = quantity(state, least, intent.asset);
         phrase!("{} or more, because the fee comes out of the amount", least)

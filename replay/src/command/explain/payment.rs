@@ -155,7 +155,7 @@ impl PaymentNarrator<'_> {
                 self.narrator.governance.policy.tokens.identify(intent.asset)
             ));
         }
-        if intent.includes_fee {
+        if intent.subtract_fee {
             lines.push("The destination receives the amount minus the fee.".into());
         }
         if intent.to_contract {

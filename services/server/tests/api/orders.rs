@@ -93,7 +93,7 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
     // If the fee comes out of a small amount, enough must be left for the payee.
     let mut small = payment(home.account, home.wallet, 50_000, &home.allowed);
     small["max_fee"] = Value::Null;
-    small["includes_fee"] = json!(true);
+    small["subtract_fee"] = json!(true);
     let preview = server.post(&ian, "/transactions/preview", "-", &small).await;
     assert!(preview.text("max_fee").parse::<u64>().unwrap() < 50_000, "{preview:?}");
     server.stop().await;

@@ -50,7 +50,7 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let eve = home.token("eve");
     // The fee may be 10 000.
     let mut body = payment(home.account, home.wallet, 10_001, &home.allowed);
-    body["includes_fee"] = json!(true);
+    body["subtract_fee"] = json!(true);
     let dust = server.post(&ian, "/transactions", "dust", &body).await;
     dust.is_problem(422, "refused/amount-dust");
     body["amount"] = json!("1000000");
@@ -59,7 +59,7 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["pending"], "1000000");
     let story = server.get(&eve, &format!("/transactions/{}", response.text("transaction"))).await;
-    assert_eq!(story.body["transaction"]["includes_fee"], true);
+    assert_eq!(story.body["transaction"]["subtract_fee"], true);
     server.stop().await;
 }
 

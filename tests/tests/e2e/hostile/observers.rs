@@ -329,7 +329,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         network: tron.network,
         asset: tron.network.native_asset(),
         amount: Amount::new(5_000_000),
-        includes_fee: false,
+        subtract_fee: false,
         destination: listed.address.clone(),
         request: None,
         call: None,

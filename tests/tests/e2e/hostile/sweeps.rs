@@ -270,7 +270,7 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
         |_| {},
         |old, coin, to| {
             let amount = Amount::new(coin.amount.units() / 2);
-            let intent = Intent { amount, includes_fee: false, ..sweep_intent(old, to) };
+            let intent = Intent { amount, subtract_fee: false, ..sweep_intent(old, to) };
             (old.psbt(&intent, coin, FEE), FEE)
         },
     );
@@ -325,5 +325,5 @@ fn remaining_funds_can_be_paid_to_the_successor() {
 }
 
 fn sweep_intent(old: &TestWallet, to: &Address) -> Intent {
-    Intent { amount: Amount::ZERO, includes_fee: true, destination: to.clone(), ..old.intent() }
+    Intent { amount: Amount::ZERO, subtract_fee: true, destination: to.clone(), ..old.intent() }
 }

@@ -82,7 +82,7 @@ fn receive(ledger: &mut TestLedger, wallet: &TestWallet) -> DepositId {
 fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequested {
     let intent = Intent {
         amount: Amount::new(ETHER / 2),
-        includes_fee: true,
+        subtract_fee: true,
         destination: to,
         max_fee: Amount::new(MAX_FEE),
         ..wallet.intent()
@@ -101,7 +101,7 @@ fn collected(wallet: &TestWallet) -> MoveRequested {
 /// each deposit of a token. Its id names the deposit ([`TransferId::for_gas`]).
 fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> MoveRequested {
     let mut gas = requested(wallet, DEPOSIT, to);
-    (gas.intent.transfer, gas.intent.includes_fee) = (transfer, false);
+    (gas.intent.transfer, gas.intent.subtract_fee) = (transfer, false);
     (gas.intent.amount, gas.intent.max_fee) = (Amount::new(MAX_FEE / 2), Amount::new(MAX_FEE / 2));
     gas
 }

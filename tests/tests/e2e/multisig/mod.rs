@@ -207,7 +207,7 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
         network: Network::LITECOIN_REGTEST,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         amount: amount(50_000_000),
-        includes_fee: false,
+        subtract_fee: false,
         destination: elsewhere.parse().unwrap(),
         request: None,
         call: None,

@@ -80,7 +80,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
         let to = Destination::P2wpkh([5; 20]).address(wallet.chain).unwrap();
         let total = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>();
         let intent = intent(wallet.chain.network, to, total, u128::MAX);
-        let intent = Intent { includes_fee: true, ..intent };
+        let intent = Intent { subtract_fee: true, ..intent };
         let plan = CoinSelection { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
         let build_with_proofs = |previous: bool| {
             build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {

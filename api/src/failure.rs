@@ -18,7 +18,7 @@ pub enum Failure {
     /// The log contains the transfer: with the policy's refusal, or because it has used the reference before.
     #[error("{refusal}")]
     RefusedAndRecorded { refusal: Refusal, transfer: TransferId },
-    /// The proposal has used the booking's reference before.
+    /// The proposal has used the book transfer's reference before.
     #[error("{refusal}")]
     AlreadyProposed { refusal: Refusal, proposal: ProposalId },
     /// The text isn't an address of the network.
@@ -65,7 +65,7 @@ pub enum Failure {
     #[error("there were too many requests: try again in a second")]
     TooMany,
     #[error(
-        "the body is too long: a booking can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.max_body_bytes`)"
+        "the body is too long: a book transfer can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.max_body_bytes`)"
     )]
     TooLarge,
     #[error("this path exists, but not with this method: see /api/v1/openapi.json")]

@@ -16,10 +16,10 @@ use crate::{
 #[derive(Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub struct Approve {
-    /// The proposal's id. With several, you approve up to 100 transfers and bookings with one signature.
+    /// The proposal's id. With several, you approve up to 100 transfers and book transfers with one signature.
     #[arg(value_name = "PROPOSAL", required_unless_present_any = ["follow", "waiting"])]
     pub proposals: Vec<ProposalId>,
-    /// Show the oldest 100 transfers and bookings that wait for you, and approve them with one signature.
+    /// Show the oldest 100 transfers and book transfers that wait for you, and approve them with one signature.
     #[arg(long, conflicts_with_all = ["proposals", "decline", "yes", "follow"])]
     pub waiting: bool,
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub struct Approve {
     /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
     #[arg(long)]
     pub yes: bool,
-    /// For programs: approve the payouts and bookings that your accounting system has ordered, until the command is
+    /// For programs: approve the payouts and book transfers that your accounting system has ordered, until the command is
     /// stopped.
     #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
     pub follow: bool,
@@ -123,7 +123,7 @@ impl CheckedStatement {
             "key": key.public().public(),
             "signature": key.sign(&self.text)?,
         });
-        // Each attempt has a new idempotency key, because the server stores refusals, and a booking that is refused now
+        // Each attempt has a new idempotency key, because the server stores refusals, and a book transfer that is refused now
         // may be possible later. An answer counts only once anyway.
         server.post(&format!("/approvals/{}", self.proposal), &body).await
     }

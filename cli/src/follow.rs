@@ -1,4 +1,4 @@
-//! `strongroom approve --follow`: a program that approves the payouts and bookings that the institution's accounting
+//! `strongroom approve --follow`: a program that approves the payouts and book transfers that the institution's accounting
 //! system has ordered. It compares the order with the entry of the log that opened the proposal.
 //!
 //! The program needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
@@ -29,7 +29,7 @@ use strongroom_domain::{
     Event, Intent, MAX_TOGETHER, ProposalId, RecordedEntry, Stream, TransferId,
     call::{Call, Function},
     policy::Label,
-    proposal::{Booking, ProposalEvent, Subject},
+    proposal::{BookTransfer, ProposalEvent, Subject},
     statement::Answer,
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
@@ -53,7 +53,7 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times();
 /// The longest time for the accounting system's answer.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Three times the size of the largest booking.
+/// Three times the size of the largest book transfer.
 const MAX_ORDER_BYTES: usize = 256 * 1024;
 /// The most proposals that the program works on.
 const MAX_WAITING: usize = 100_000;
@@ -144,7 +144,7 @@ impl ApprovingProgram {
         }
     }
 
-    /// Pauses, and then returns the transfers and bookings that wait for this program's answer.
+    /// Pauses, and then returns the transfers and book transfers that wait for this program's answer.
     async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
         let mut waiting = BTreeSet::new();
@@ -164,7 +164,7 @@ impl ApprovingProgram {
         let key = json!(self.key.public().public());
         let has_answered = list(proposal, "answers").any(|answer| answer.get("key") == Some(&key));
         let is_asked = list(proposal, "group").any(|person| *person == self.own_id);
-        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book");
+        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book-transfer");
         let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
         (is_order && is_asked && !has_answered).then_some(id)
     }
@@ -296,7 +296,7 @@ impl AccountingSystem {
         Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url })
     }
 
-    /// Returns the body with which the accounting system has requested a payout or a booking. Errors don't contain the
+    /// Returns the body with which the accounting system has requested a payout or a book transfer. Errors don't contain the
     /// URL, because it may be secret.
     async fn order(&self, reference: &Label) -> Result<Vec<u8>> {
         let mut url = self.url.clone();
@@ -314,8 +314,8 @@ impl AccountingSystem {
 }
 
 fn reference_of(subject: &Subject) -> Option<&Label> {
-    if let Subject::Book(booking) = subject {
-        return Some(&booking.reference);
+    if let Subject::BookTransfer(book_transfer) = subject {
+        return Some(&book_transfer.reference);
     }
     let Subject::Transfer(transfer) = subject else { return None };
     transfer.intent.reference.as_ref()
@@ -330,15 +330,16 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
         return Ok(payout_difference(&transfer.intent, &serde_json::from_slice(order)?));
     }
     let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
-    let Subject::Book(booking) = subject else { return Ok(Some("subject")) };
-    let Subject::Book(Booking { reference, ordered, from, to }) = ordered_subject else {
+    let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
+    let Subject::BookTransfer(BookTransfer { reference, ordered, from, to }) = ordered_subject
+    else {
         return Ok(Some("subject"));
     };
     Ok(first_unequal(&[
-        ("reference", reference == booking.reference),
-        ("ordered", ordered == booking.ordered),
-        ("from", from == booking.from),
-        ("to", to == booking.to),
+        ("reference", reference == book_transfer.reference),
+        ("ordered", ordered == book_transfer.ordered),
+        ("from", from == book_transfer.from),
+        ("to", to == book_transfer.to),
     ]))
 }
 
@@ -545,8 +546,8 @@ mod tests {
     }
 
     #[test]
-    fn each_field_of_a_booking_is_compared() {
-        let order = json!({ "subject": { "book": {
+    fn each_field_of_a_book_transfer_is_compared() {
+        let order = json!({ "subject": { "book-transfer": {
             "reference": "trades", "ordered": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
         }}});
         let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
@@ -560,7 +561,7 @@ mod tests {
             ("to", json!({ ID: "5" })),
         ] {
             let mut changed = order.clone();
-            changed["subject"]["book"][field] = other;
+            changed["subject"]["book-transfer"][field] = other;
             assert_eq!(difference(&changed), Some(field));
         }
         assert_eq!(difference(&json!({ "subject": { "prove-reserves": {} } })), Some("subject"));

@@ -101,7 +101,7 @@ pub(super) fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice
     context.freezes(&scopes.unwrap_or_default())
 }
 
-/// The scopes of the freezes that would stop a withdrawal or a booking. Empty for other proposals.
+/// The scopes of the freezes that would stop a withdrawal or a book transfer. Empty for other proposals.
 fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
     let owner = |account: &AccountId| -> Option<ClientId> {
         Some(ledger.accounts.get(account)?.active().ok()?.client)
@@ -116,8 +116,8 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
             address: intent.destination.clone(),
         });
         scopes.push(FreezeScope::Everything);
-    } else if let Subject::Book(booking) = subject {
-        scopes.extend(booking.from.keys().filter_map(owner).map(FreezeScope::Client));
+    } else if let Subject::BookTransfer(book_transfer) = subject {
+        scopes.extend(book_transfer.from.keys().filter_map(owner).map(FreezeScope::Client));
         scopes.push(FreezeScope::Everything);
     }
     scopes
@@ -184,7 +184,7 @@ pub(super) fn title(proposal: &Row) -> String {
         };
     }
     match proposal.text("kind") {
-        "book" => format!("Booking {}", proposal.text("reference")),
+        "book-transfer" => format!("Book transfer {}", proposal.text("reference")),
         "unfreeze" => match proposal.get("subject").pointer("/unfreeze/freezes") {
             Some(serde_json::Value::Array(ids)) if ids.len() > 1 => {
                 format!("Lift {} freezes", ids.len())

@@ -73,12 +73,12 @@ async fn daily_amounts(context: &PageContext, asset: Asset) -> Result<Vec<Amount
     Ok(fill_days(&booked, Date::from_timestamp(context.now)))
 }
 
-/// `booked` has the days with bookings, newest first. On other days, the balance of the day before is still true.
+/// `booked` has the days with postings, newest first. On other days, the balance of the day before is still true.
 fn fill_days(booked: &[(&str, Amount)], today: Date) -> Vec<Amount> {
     let held_on = |days_ago: u32| {
         let day = today.minus(u64::from(days_ago)).to_string();
-        let booking = booked.iter().find(|(booked_day, _)| *booked_day <= day.as_str());
-        booking.map_or(Amount::ZERO, |(_, held)| *held)
+        let posting = booked.iter().find(|(booked_day, _)| *booked_day <= day.as_str());
+        posting.map_or(Amount::ZERO, |(_, held)| *held)
     };
     (0..=DAYS).rev().map(held_on).collect()
 }
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_chart_keeps_a_balance_until_the_next_booking() {
+    fn the_chart_keeps_a_balance_until_the_next_posting() {
         // The oldest balance isn't drawn, so it must not change the scale.
         let booked =
             [("2026-11-26", 50), ("2026-11-24", 100), ("2026-01-01", 75), ("2025-12-01", 1000)];
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_was_held_before_the_first_booking() {
+    fn nothing_was_held_before_the_first_posting() {
         let amounts = fill_days(&[], "2026-11-26".parse().unwrap());
         assert_eq!(amounts, [Amount::ZERO; 31]);
     }

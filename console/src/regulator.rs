@@ -43,8 +43,8 @@ struct Policy {
     since: Markup,
     /// The entries by which policies came into force in the period.
     changes: Vec<Markup>,
-    /// The approvals that a booking needs, such as `2 of programs`. Empty if nobody can book.
-    bookings: String,
+    /// The approvals that a book transfer needs, such as `2 of programs`. Empty if nobody can book.
+    book_transfers: String,
 }
 
 /// The most exceptions of each control that the page shows.
@@ -85,10 +85,10 @@ async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failur
             changes.push(context.entry(row.position()));
         }
     }
-    let bookings = newest.read::<strongroom_domain::policy::Policy>("policy")?.bookings;
-    let bookings: Vec<_> = bookings.iter().map(Requirement::to_string).collect();
+    let book_transfers = newest.read::<strongroom_domain::policy::Policy>("policy")?.book_transfers;
+    let book_transfers: Vec<_> = book_transfers.iter().map(Requirement::to_string).collect();
     Ok(Policy {
-        bookings: bookings.join(" and "),
+        book_transfers: book_transfers.join(" and "),
         version: newest.get("version").as_u64().unwrap_or_default(),
         since: full_time(newest.read("in_force_since")?),
         changes,

@@ -53,7 +53,7 @@ impl<'a> Line<'a> {
             && ["+ ", "- ", "! ", "becomes: "].iter().any(|prefix| text.starts_with(prefix))
     }
 
-    /// A booking has such lines too, but with an amount and its unit.
+    /// A book transfer has such lines too, but with an amount and its unit.
     fn is_address(&self) -> bool {
         self.name == "To" && !self.value.contains(' ')
     }
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bookings_amounts_are_not_shown_as_addresses() {
+    fn a_book_transfers_amounts_are_not_shown_as_addresses() {
         let text =
             "1\n\n3\n4\n\nBOOK          from 1 accounts to 1\nTo:           0.50000000 LTC\n";
         let page = summary(text).0;

@@ -1,4 +1,4 @@
-//! `/approvals/together`: a person chooses transfers and bookings, reads their statement, and signs it once.
+//! `/approvals/together`: a person chooses transfers and book transfers, reads their statement, and signs it once.
 
 use askama::Template;
 use strongroom_api::{application::views::StatementTogether, failure::Failure, rest::Problem};

@@ -138,10 +138,10 @@ SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM reports.postings b JOIN reports.proposals p ON p.proposal = b.proposal
   LEFT JOIN reports.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (reports.transfers has their functions), each account''s part in a booking between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (reports.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
-COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or booking was judged: reports.policies has its text.';
+COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: reports.policies has its text.';
 COMMENT ON COLUMN movements.checks IS 'What compliance has checked, such as the travel rule, each with its newest answer: clear, refuse or waiting. Empty: nothing.';
 
 CREATE VIEW segregation AS
@@ -206,7 +206,7 @@ SELECT p.kind, p.state, p.maker, p.approvals_needed,
   ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'decline'
     ORDER BY r.row) AS declined_by,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
-FROM reports.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book')
+FROM reports.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')
 UNION ALL
 SELECT 'policy-tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
   o.entry, m.log_size, m.log_root

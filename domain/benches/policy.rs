@@ -73,7 +73,7 @@ fn policy(rules: usize) -> Policy {
         proposal_lifetime_s: WINDOW_S,
         prices: None,
         reserves_every_s: None,
-        bookings: Vec::new(),
+        book_transfers: Vec::new(),
         visits: None,
         compliance: None,
     }

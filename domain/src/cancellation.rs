@@ -232,7 +232,7 @@ pub(crate) fn check_coins(
 
 /// Refuses to book money away that came back from a cancellation. The account that gets it wouldn't have to spend the
 /// cancellation's outputs, so its payment would be valid even if the cancellation was a lie.
-pub(crate) fn check_booking(
+pub(crate) fn check_book_transfer(
     state: &State,
     account: AccountId,
     amount: Amount,

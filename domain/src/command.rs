@@ -53,7 +53,7 @@ pub enum Command {
         /// Proves that the approver signed the statement.
         evidence: VoteEvidence,
     },
-    /// Records that a person approved several transfers and bookings with one signature.
+    /// Records that a person approved several transfers and book transfers with one signature.
     ApproveTogether {
         /// In the statement's order.
         proposals: Vec<ProposalId>,

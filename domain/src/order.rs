@@ -1,4 +1,4 @@
-//! Orders of the institution's accounting system: payouts and bookings that have a reference. The id of an order's
+//! Orders of the institution's accounting system: payouts and book transfers that have a reference. The id of an order's
 //! transfer or proposal follows from its reference and its day. Readers of the log refuse an id that was used, so an
 //! order takes effect only once, however often the server requests it.
 
@@ -70,7 +70,7 @@ impl TransferId {
 }
 
 impl ProposalId {
-    /// The proposal that asks for a booking.
+    /// The proposal that asks for a book transfer.
     #[must_use]
     pub fn ordered(reference: &Label, ordered: Date) -> Self {
         let parts = [&*reference.to_string(), &ordered.to_string()];
@@ -88,8 +88,8 @@ impl Intent {
 impl Subject {
     /// The id that its proposal must have. `None` if the server chooses one.
     pub fn proposal_id(&self) -> Option<ProposalId> {
-        let Self::Book(booking) = self else { return None };
-        Some(ProposalId::ordered(&booking.reference, booking.ordered))
+        let Self::BookTransfer(book_transfer) = self else { return None };
+        Some(ProposalId::ordered(&book_transfer.reference, book_transfer.ordered))
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
         && state.transfers.contains_key(&intent.transfer)
     {
         format!("transfer {}", intent.transfer)
-    } else if let Command::Propose { proposal, subject: Subject::Book(_), .. } = command
+    } else if let Command::Propose { proposal, subject: Subject::BookTransfer(_), .. } = command
         && state.proposals.contains_key(proposal)
     {
         format!("proposal {proposal}")

@@ -146,8 +146,8 @@ rules! {
     PaymentRequest = "payment-request",
     /// The id doesn't follow from the reference and the day of the order.
     Reference = "reference",
-    /// The booking's two sides differ, it names too many accounts, or the policy lets nobody approve it.
-    BookingInvalid = "booking-invalid",
+    /// The book transfer's two sides differ, it names too many accounts, or the policy lets nobody approve it.
+    BookTransferInvalid = "book-transfer-invalid",
     /// The deposit's state doesn't allow this.
     DepositState = "deposit-state",
     /// The key's state doesn't allow this.

@@ -446,10 +446,10 @@ impl State {
     /// Counts a proposal towards the limits on book transfers, if it is one.
     fn count_book_transfer(&mut self, id: ProposalId, time: Timestamp) {
         let opened = self.proposal(id).answers().map(|answers| &answers.opened);
-        if let Some(Opened { subject: Subject::Book(booking), maker, .. }) = opened
+        if let Some(Opened { subject: Subject::BookTransfer(book_transfer), maker, .. }) = opened
             && self.policy().is_ok_and(Policy::limits_book_transfers)
         {
-            for debit in booking.debits(self, *maker) {
+            for debit in book_transfer.debits(self, *maker) {
                 self.book_usage.count_final(debit.groups(), debit.asset, debit.amount, time);
             }
         }

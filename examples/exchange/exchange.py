@@ -48,17 +48,17 @@ def sign_up(number):
 
 
 def book_trades(clients):
-    """Each client sells a lot and buys one, and the exchange keeps 0.2 % of it. One booking has the net change of each account."""
+    """Each client sells a lot and buys one, and the exchange keeps 0.2 % of it. One book transfer has the net change of each account."""
     changes = collections.Counter()
     for client in clients:
         fee = LOT[client.buys] * 2 // 1000
         changes[client.accounts[client.sells]] -= LOT[client.sells]
         changes[client.accounts[client.buys]] += LOT[client.buys] - fee
         changes[config["assets"][client.buys]["own_account"]] += fee
-    booking = {"reference": f"trades-{RUN}", "ordered": TODAY}
-    booking["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
-    booking["to"] = {account: str(change) for account, change in changes.items() if change > 0}
-    order = orders[booking["reference"]] = {"subject": {"book": booking}}
+    book_transfer = {"reference": f"trades-{RUN}", "ordered": TODAY}
+    book_transfer["from"] = {account: str(-change) for account, change in changes.items() if change < 0}
+    book_transfer["to"] = {account: str(change) for account, change in changes.items() if change > 0}
+    order = orders[book_transfer["reference"]] = {"subject": {"book-transfer": book_transfer}}
     proposal = custody("/proposals", order)["proposal"]
     wait_for(f"/approvals/{proposal}", "proposal", lambda proposal: proposal["state"] == "fulfilled")
     books.update(changes)

@@ -24,7 +24,7 @@ pub fn ledger_account(account: LedgerAccount) -> String {
         LedgerAccount::Custody(id) => format!("custody of wallet {id}"),
         LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
         LedgerAccount::Fees(id) => format!("the institution's fees for wallet {id}"),
-        LedgerAccount::Clearing => "clearing of bookings".to_owned(),
+        LedgerAccount::Clearing => "clearing of book transfers".to_owned(),
     }
 }
 
@@ -104,13 +104,14 @@ impl Books {
         Ok(())
     }
 
-    /// Checks after an entry's last event that its booking gave as much of each asset as it took.
+    /// Checks after an entry's last event that its book transfer gave as much of each asset as it took.
     pub fn check_clearing(&mut self, position: u64) -> Result<(), Finding> {
         while let Some(asset) = self.in_clearing.pop_first() {
             let clearing = self.accounts.get(&(asset, LedgerAccount::Clearing));
             let Totals { debits, credits } = clearing.copied().unwrap_or_default();
             if debits != credits {
-                let message = format!("bookings took {credits} of {asset}, but gave {debits}");
+                let message =
+                    format!("book transfers took {credits} of {asset}, but gave {debits}");
                 return Err(Finding::at(Fault::Unbalanced, position, message));
             }
         }

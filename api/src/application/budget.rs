@@ -81,15 +81,15 @@ fn kibibytes(value: &impl Serialize) -> u32 {
     u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX)
 }
 
-/// The number of things that a command creates. Policies and bookings count by their length, because they can be long.
+/// The number of things that a command creates. Policies and book transfers count by their length, because they can be long.
 fn created(command: &Command) -> u32 {
     if let Command::Propose { subject: Subject::PolicyChange(policy), .. }
     | Command::TightenPolicy { policy, .. } = command
     {
         return kibibytes(policy);
     }
-    if let Command::Propose { subject: Subject::Book(booking), .. } = command {
-        return kibibytes(booking);
+    if let Command::Propose { subject: Subject::BookTransfer(book_transfer), .. } = command {
+        return kibibytes(book_transfer);
     }
     let creates = matches!(
         command,

@@ -23,8 +23,8 @@ use super::{
 
 /// A policy can be half as long as an entry of the log, because the entry contains the command and its events.
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
-/// The longest request for a booking. It has room for 1,000 accounts with amounts of any size.
-const MAX_BOOKING_BYTES: usize = 128 * 1024;
+/// The longest request for a book transfer. It has room for 1,000 accounts with amounts of any size.
+const MAX_BOOK_TRANSFER_BYTES: usize = 128 * 1024;
 /// The longest request for another proposal. Signers keep open ones in memory, and a person can have a thousand.
 const MAX_OTHER_BYTES: usize = 64 * 1024;
 
@@ -35,7 +35,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and remedies \
-                 for transfers that are stuck have routes of their own. A booking whose reference was \
+                 for transfers that are stuck have routes of their own. A book transfer whose reference was \
                  used is refused with the rule `id-taken`, and the answer names its proposal.",
             )
             .permission_by_kind(permission_name)
@@ -55,8 +55,8 @@ pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
 
 fn permission_name(body: &[u8]) -> Result<String, Failure> {
     let OpenProposal { subject, .. } = read_json(body)?;
-    let is_booking = matches!(subject, Subject::Book(_));
-    let max_bytes = if is_booking { MAX_BOOKING_BYTES } else { MAX_OTHER_BYTES };
+    let is_book_transfer = matches!(subject, Subject::BookTransfer(_));
+    let max_bytes = if is_book_transfer { MAX_BOOK_TRANSFER_BYTES } else { MAX_OTHER_BYTES };
     if body.len() > max_bytes && !matches!(subject, Subject::PolicyChange(_)) {
         return Err(Failure::TooLarge);
     }

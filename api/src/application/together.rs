@@ -1,4 +1,4 @@
-//! Approvals of several transfers and bookings with one signature. Both operations use only the state in memory, so
+//! Approvals of several transfers and book transfers with one signature. Both operations use only the state in memory, so
 //! they never wait for the reports.
 
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
             },
         )
         .says(
-            "Returns the text with which the caller approves several transfers and bookings.",
+            "Returns the text with which the caller approves several transfers and book transfers.",
             "Proposals that the caller can't approve now are left out.",
         )
         .roles(&[Role::Approver])
@@ -44,7 +44,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .pages(&["/approvals/together"]),
         post("approve-together", path, Application::approve_together)
             .says(
-                "Records the caller's approval of several transfers and bookings.",
+                "Records the caller's approval of several transfers and book transfers.",
                 "The caller signs the text that `GET /api/v1/approvals/together` returns. An approval \
                  that can't count any more is left out, and the others count. If a proposal was \
                  closed meanwhile, the rule `proposal-not-open` refuses all: read the text again, \

@@ -163,7 +163,7 @@ mod tests {
         compare::<policy::RuleVerdict>("RuleVerdict");
         compare::<policy::Quorum>("Quorum");
         compare::<policy::Valuation>("Valuation");
-        compare::<proposal::Booking>("ProposedBooking");
+        compare::<proposal::BookTransfer>("ProposedBookTransfer");
         compare::<clients::ClientStatus>("ClientStatus");
         compare::<approval_key::VoteEvidence>("ApprovalEvidence");
         compare::<approval_key::ApprovalKey>("ApprovalKey");

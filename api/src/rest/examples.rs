@@ -214,7 +214,7 @@ fn add_kinds_of_proposals(document: &mut Value) {
     let kinds = examples.into_iter().map(|(kind, example)| {
         let mut question = match kind.as_str() {
             "policy-change" => reference("PolicyDocument"),
-            "book" => reference("ProposedBooking"),
+            "book-transfer" => reference("ProposedBookTransfer"),
             _ => json!({ "type": "object" }),
         };
         question["examples"] = json!([example]);

@@ -34,7 +34,7 @@ pub struct ProblemDocument {
     /// transfer that has used the reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
-    /// With the rule `id-taken`: the proposal that has used the booking's reference.
+    /// With the rule `id-taken`: the proposal that has used the book transfer's reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
 }

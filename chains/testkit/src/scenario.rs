@@ -90,7 +90,7 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
     ];
     let policy = Policy {
         confirmations: [(LTC.network, 2), (ETH.network, 2)].into(),
-        bookings: quorum(2, "board"),
+        book_transfers: quorum(2, "board"),
         ..policy_for(allowlist, [LTC, ETH].map(|ids| (ids.asset(), 10_u128.pow(17))))
     };
     let signers = (1..=4).map(|n| Enrolment {

@@ -7,7 +7,7 @@ use strongroom_domain::{
     deposit::{DepositOrigin, DepositSeen},
     governance::{PeopleChange, Role, ServiceAccount},
     policy::{Label, Policy},
-    proposal::{Booking, Subject},
+    proposal::{BookTransfer, Subject},
     signer::{ProgramReport, SignerBuild},
     statement::{self, Answer},
     transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
@@ -173,7 +173,7 @@ impl Steps for TestLedger {
         to: &[(AccountId, u128)],
     ) -> ProposalId {
         let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
-        self.pass_proposal(Subject::Book(Booking {
+        self.pass_proposal(Subject::BookTransfer(BookTransfer {
             reference: label(external_id),
             ordered: Date::from_timestamp(self.now),
             from: from.iter().map(part).collect(),

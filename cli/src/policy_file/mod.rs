@@ -34,7 +34,7 @@ struct PolicyText {
     prove_reserves_every: Option<TimeSpan>,
     /// Such as `2 of programs`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    bookings: Vec<String>,
+    book_transfers: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     confirmations: BTreeMap<Network, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -216,12 +216,13 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
     let upkeep =
         file.upkeep.into_iter().map(|(network, text)| Ok((network, upkeep(network, text)?)));
     let tokens = file.tokens.into_iter().map(|(asset, text)| Ok((asset, token(asset, text)?)));
-    let bookings = file.bookings.iter().map(|text| within("`bookings`", text.parse()));
+    let book_transfers =
+        file.book_transfers.iter().map(|text| within("`book-transfers`", text.parse()));
     let mut policy = Policy {
         version,
         destinations: file.destinations.into_iter().map(destination).collect::<Result<_>>()?,
         rules: Vec::new(),
-        bookings: bookings.collect::<Result<_>>()?,
+        book_transfers: book_transfers.collect::<Result<_>>()?,
         confirmations: file.confirmations,
         settled_after: file.settled_after,
         cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
@@ -292,7 +293,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         schema: SCHEMA,
         proposals_stay_open: TimeSpan(policy.proposal_lifetime_s),
         prove_reserves_every: policy.reserves_every_s.map(TimeSpan),
-        bookings: policy.bookings.iter().map(ToString::to_string).collect(),
+        book_transfers: policy.book_transfers.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
         settled_after: policy.settled_after.clone(),
         cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),

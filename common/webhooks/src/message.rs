@@ -89,7 +89,7 @@ impl NewMessage {
             match &posted.cause {
                 Cause::Deposit(id) => ids.insert("deposit".to_owned(), json!(id)),
                 Cause::Transfer(id) => ids.insert("transaction".to_owned(), json!(id)),
-                Cause::Booking { proposal, .. } => {
+                Cause::BookTransfer { proposal, .. } => {
                     ids.insert("proposal".to_owned(), json!(proposal))
                 }
             };

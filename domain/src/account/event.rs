@@ -70,8 +70,8 @@ pub enum Cause {
     Deposit(DepositId),
     /// A reorganisation undid the transfer's payment.
     Transfer(TransferId),
-    /// A quorum approved a booking between accounts.
-    Booking { proposal: ProposalId, reference: Label },
+    /// A quorum approved a book transfer between accounts.
+    BookTransfer { proposal: ProposalId, reference: Label },
 }
 
 /// A debit and a credit of the same amount, so that debits equal credits after every event. What our
@@ -101,7 +101,7 @@ pub enum LedgerAccount {
     /// Network fees of a wallet that the institution bears, because no client approved them (an
     /// expense).
     Fees(WalletId),
-    /// The other side of each account's part in a booking. It is zero again after the booking's entry.
+    /// The other side of each account's part in a book transfer. It is zero again after the book transfer's entry.
     Clearing,
 }
 
@@ -111,12 +111,12 @@ pub enum Purpose {
     Deposit,
     /// A reorganisation undid a final deposit or payment.
     Reversal,
-    /// A deposit or a booking first covered the client's shortfall.
+    /// A deposit or a book transfer first covered the client's shortfall.
     ShortfallCovered,
     Payment,
     NetworkFee,
     /// Funds moved to another wallet of ours: a successor, a colder one, or one that is refilled.
     Sweep,
     /// A trade, a fee, interest or a payment between clients.
-    Booking,
+    BookTransfer,
 }

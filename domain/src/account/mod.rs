@@ -84,13 +84,13 @@ pub enum Command {
         wallet: WalletId,
         amount: Amount,
     },
-    /// Takes the account's part of a booking.
+    /// Takes the account's part of a book transfer.
     BookFrom {
         account: AccountId,
         cause: Cause,
         amount: Amount,
     },
-    /// Gives the account its part of a booking.
+    /// Gives the account its part of a book transfer.
     BookTo {
         account: AccountId,
         cause: Cause,
@@ -193,7 +193,7 @@ impl ActiveAccount {
         self.total.saturating_sub(self.pending)
     }
 
-    /// Credits a deposit or a booking, which covers the client's shortfall first.
+    /// Credits a deposit or a book transfer, which covers the client's shortfall first.
     fn credit(
         &self,
         account: AccountId,
@@ -422,15 +422,19 @@ impl Aggregate for Account {
             }
             Command::BookFrom { account, cause, amount } => {
                 let claim = self.active()?;
-                claim.check_available(amount, &format!("the booking takes {amount}"))?;
+                claim.check_available(amount, &format!("the book transfer takes {amount}"))?;
                 let client = LedgerAccount::Client(account);
-                let row = (client, LedgerAccount::Clearing, amount, Purpose::Booking);
+                let row = (client, LedgerAccount::Clearing, amount, Purpose::BookTransfer);
                 Ok(vec![claim.posted(cause, journal_entries([row]))])
             }
             Command::BookTo { account, cause, amount } => {
                 let claim = self.active()?;
-                let entries =
-                    claim.credit(account, LedgerAccount::Clearing, amount, Purpose::Booking)?;
+                let entries = claim.credit(
+                    account,
+                    LedgerAccount::Clearing,
+                    amount,
+                    Purpose::BookTransfer,
+                )?;
                 Ok(vec![claim.posted(cause, entries)])
             }
             Command::PlaceHold { transfer, asset, amount } => {

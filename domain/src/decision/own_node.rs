@@ -179,8 +179,8 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
     Ok(())
 }
 
-/// Checks a booking that takes the money which covers a node of ours.
-pub(crate) fn check_booking(
+/// Checks a book transfer that takes the money which covers a node of ours.
+pub(crate) fn check_book_transfer(
     state: &State,
     account: AccountId,
     amount: Amount,

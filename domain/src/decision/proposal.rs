@@ -179,11 +179,11 @@ pub fn can_answer(
     check_current(governance, &answers.opened)
 }
 
-/// Returns the quorums that the policy in force demands for a transfer or a booking. `None` if it refuses
+/// Returns the quorums that the policy in force demands for a transfer or a book transfer. `None` if it refuses
 /// that, because then signers or the last approval say so.
 fn demanded(state: &State, answers: &Answers) -> Option<Quorums> {
-    if let Subject::Book(_) = &answers.opened.subject {
-        return proposal::booking_quorums(state).ok();
+    if let Subject::BookTransfer(_) = &answers.opened.subject {
+        return proposal::book_transfer_quorums(state).ok();
     }
     let Subject::Transfer(transfer) = &answers.opened.subject else { return None };
     let request = state.transfers.get(&transfer.intent.transfer)?.request()?;
@@ -206,18 +206,20 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
     }
 }
 
-/// Refuses answers of programs about anything but transfers and bookings.
+/// Refuses answers of programs about anything but transfers and book transfers.
 fn check_program(
     governance: &ActiveGovernance,
     subject: &Subject,
     person: PersonId,
 ) -> Result<(), Refusal> {
-    if matches!(subject, Subject::Transfer(_) | Subject::Book(_)) || !governance.is_program(person)
+    if matches!(subject, Subject::Transfer(_) | Subject::BookTransfer(_))
+        || !governance.is_program(person)
     {
         return Ok(());
     }
-    let reason =
-        format!("{person} is a program, and programs decide only about transfers and bookings");
+    let reason = format!(
+        "{person} is a program, and programs decide only about transfers and book transfers"
+    );
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 

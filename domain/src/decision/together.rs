@@ -1,4 +1,4 @@
-//! Approvals of several transfers and bookings with one signature.
+//! Approvals of several transfers and book transfers with one signature.
 //!
 //! The signature covers the whole list. If one of the approvals can't count any more, it is left out, and the others
 //! count. Only if a proposal is closed is the whole list refused: the state has forgotten what that proposal asked, so
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     ErrorCode, Event, PersonId, ProposalId, Refusal, State, Timestamp,
-    proposal::{ApprovedProposal, BookedSums, Booking, Opened, Subject},
+    proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
     statement::{self, ListedProposal, SignedAnswer, VerifiedVote},
 };
 use std::collections::BTreeSet;
@@ -21,13 +21,14 @@ pub const MAX_TOGETHER: usize = 100;
 /// Refuses a proposal that is closed, or that can't be part of any list.
 fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
     let opened = &state.proposal(id).answers_unless_closed()?.opened;
-    let is_short = |booking: &Booking| booking.accounts() <= Booking::MAX_LISTED;
+    let is_short =
+        |book_transfer: &BookTransfer| book_transfer.accounts() <= BookTransfer::MAX_LISTED;
     if !matches!(opened.subject, Subject::Transfer(_))
-        && !matches!(&opened.subject, Subject::Book(booking) if is_short(booking))
+        && !matches!(&opened.subject, Subject::BookTransfer(book_transfer) if is_short(book_transfer))
     {
         return ErrorCode::ProposalKind.refuse(format!(
-            "only transfers, and bookings of up to {} accounts, can be approved together: answer it alone",
-            Booking::MAX_LISTED
+            "only transfers, and book transfers of up to {} accounts, can be approved together: answer it alone",
+            BookTransfer::MAX_LISTED
         ));
     }
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
@@ -86,7 +87,7 @@ pub(super) fn approve(
 }
 
 /// Decides one approval on the state before the list. An approved transfer changes nothing that another approval
-/// depends on, because its money and its part of each limit were reserved when it was requested. But a booking changes
+/// depends on, because its money and its part of each limit were reserved when it was requested. But a book transfer changes
 /// balances, so `booked` has those that the list has carried out so far.
 fn approve_one(
     state: &State,
@@ -97,11 +98,11 @@ fn approve_one(
 ) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
     let events = record_answer(state, id, verified.clone(), now)?;
-    if let Subject::Book(booking) = &answers.opened.subject
+    if let Subject::BookTransfer(book_transfer) = &answers.opened.subject
         && events.any(|event| matches!(event, Event::Account(_)))
     {
         let Opened { maker, quorums, .. } = &answers.opened;
-        booked.add(state, &ApprovedProposal { id, maker: *maker, quorums, now }, booking)?;
+        booked.add(state, &ApprovedProposal { id, maker: *maker, quorums, now }, book_transfer)?;
     }
     Ok(events)
 }
@@ -116,6 +117,6 @@ pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timest
     };
     check().err().unwrap_or_else(|| {
         let reason = "it didn't fit the balances before the list, but does now: approve it again";
-        Refusal::new(ErrorCode::BookingInvalid, reason)
+        Refusal::new(ErrorCode::BookTransferInvalid, reason)
     })
 }

@@ -127,7 +127,7 @@ impl Freezes {
         self.check_scopes(&[FreezeScope::Wallet(wallet)])
     }
 
-    /// Refuses a booking out of this client's accounts if a freeze covers it.
+    /// Refuses a book transfer out of this client's accounts if a freeze covers it.
     pub(crate) fn check_client(&self, client: ClientId) -> Result<(), Refusal> {
         self.check_scopes(&[FreezeScope::Everything, FreezeScope::Client(client)])
     }

@@ -15,7 +15,7 @@ impl ActiveGovernance {
         self.groups_of(Person::can_approve)
     }
 
-    /// The same without programs, which decide only about transfers and bookings.
+    /// The same without programs, which decide only about transfers and book transfers.
     pub fn groups_without_programs(&self) -> Groups {
         self.groups_of(|person| person.can_approve() && !person.program)
     }
@@ -100,8 +100,8 @@ impl ActiveGovernance {
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
             self.check_meetable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
         }
-        if !self.policy.bookings.is_empty() {
-            self.check_meetable("bookings", false, &self.policy.bookings, &groups)?;
+        if !self.policy.book_transfers.is_empty() {
+            self.check_meetable("book-transfers", false, &self.policy.book_transfers, &groups)?;
         }
         self.check_programs(&groups)
     }
@@ -179,7 +179,7 @@ impl ActiveGovernance {
         let approvals = Quorums::resolve(&quorums.policy, &groups).approvals();
         let of_rules = self.policy.required().map(|(_, requirements)| requirements);
         let approvals_by_rule =
-            of_rules.chain([self.policy.bookings.as_slice()]).map(|requirements| {
+            of_rules.chain([self.policy.book_transfers.as_slice()]).map(|requirements| {
                 requirements.iter().map(|requirement| usize::from(requirement.approvals))
             });
         let strictest: usize = approvals_by_rule.map(Iterator::sum).max().unwrap_or(0);

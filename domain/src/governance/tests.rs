@@ -30,7 +30,7 @@ fn policy(version: u32) -> Policy {
         proposal_lifetime_s: 60,
         prices: None,
         reserves_every_s: None,
-        bookings: Vec::new(),
+        book_transfers: Vec::new(),
         visits: None,
         compliance: None,
     }

@@ -66,9 +66,9 @@ pub struct Policy {
     pub destinations: Vec<Destination>,
     /// A transfer must pass all that apply to it, in any order.
     pub rules: Vec<PolicyRule>,
-    /// The approvals that a booking needs. If there are none, nobody can book.
+    /// The approvals that a book transfer needs. If there are none, nobody can book.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub bookings: Vec<Requirement>,
+    pub book_transfers: Vec<Requirement>,
     /// How many blocks make a deposit or a transfer final. The block that contains it is the first.
     pub confirmations: BTreeMap<Network, u32>,
     /// See [`Policy::settled_after`].
@@ -227,9 +227,9 @@ impl Policy {
         scope.classes.is_empty() || highest.is_some_and(|class| scope.classes.contains(class))
     }
 
-    /// Returns every group that a rule or a booking asks.
+    /// Returns every group that a rule or a book transfer asks.
     pub fn groups(&self) -> BTreeSet<&Label> {
         let requirements = self.required().flat_map(|(_, requirements)| requirements);
-        requirements.chain(&self.bookings).map(|required| &required.group).collect()
+        requirements.chain(&self.book_transfers).map(|required| &required.group).collect()
     }
 }

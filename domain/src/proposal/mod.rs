@@ -59,7 +59,7 @@ pub struct Approvers {
     /// Those whose answers don't count any more, because they lost their role or the key that they
     /// signed with. They can answer again.
     pub lapsed: BTreeSet<PersonId>,
-    /// For a transfer or a booking, the quorums that the policy in force demands. Signers demand these besides the
+    /// For a transfer or a book transfer, the quorums that the policy in force demands. Signers demand these besides the
     /// proposal's own quorums.
     pub demanded: Option<Quorums>,
 }

@@ -91,7 +91,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
             proposal_lifetime_s: 60,
             prices: None,
             reserves_every_s: None,
-            bookings: Vec::new(),
+            book_transfers: Vec::new(),
             visits: None,
             compliance: None,
         },

@@ -111,7 +111,7 @@ impl PolicyParts {
             version: _,
             destinations,
             rules,
-            bookings,
+            book_transfers,
             confirmations,
             settled_after,
             cancellation_fees,
@@ -128,9 +128,9 @@ impl PolicyParts {
         for rule in rules {
             facts.add(phrase!("rule {}", rule.id), describe_rule(tokens, rule), rule);
         }
-        if !bookings.is_empty() {
-            let need = phrase!("need {}", Phrase::join(", ", bookings));
-            facts.add(phrase!("bookings between accounts"), need, bookings);
+        if !book_transfers.is_empty() {
+            let need = phrase!("need {}", Phrase::join(", ", book_transfers));
+            facts.add(phrase!("book transfers between accounts"), need, book_transfers);
         }
         for (stage, depths) in [("final", confirmations), ("settled", settled_after)] {
             for (network, blocks) in depths {

@@ -1,4 +1,4 @@
-//! The statement by which an approver approves several transfers and bookings together. It has the totals first, then
+//! The statement by which an approver approves several transfers and book transfers together. It has the totals first, then
 //! what all proposals have in common, and then the rest of each one, in the words of its own statement.
 
 use super::{
@@ -109,8 +109,8 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
             let intent = &transfer.intent;
             add(&mut paid, intent.asset, intent.amount);
             add(&mut fees, intent.network().native_asset(), intent.max_fee);
-        } else if let Subject::Book(booking) = &listed.opened.subject {
-            for (asset, amount) in booking.moved(state) {
+        } else if let Subject::BookTransfer(book_transfer) = &listed.opened.subject {
+            for (asset, amount) in book_transfer.moved(state) {
                 add(&mut booked, asset, amount);
             }
         }

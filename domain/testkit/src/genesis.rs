@@ -83,7 +83,7 @@ pub fn policy() -> Policy {
         proposal_lifetime_s: 86_400,
         prices: None,
         reserves_every_s: None,
-        bookings: Vec::new(),
+        book_transfers: Vec::new(),
         visits: None,
         compliance: None,
     }

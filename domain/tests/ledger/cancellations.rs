@@ -4,7 +4,7 @@
 //! they have paid as much as was cancelled, or all but a remainder up to the approved max fee.
 
 use crate::{
-    bookings,
+    book_transfers,
     commands::*,
     ledger::*,
     names::*,
@@ -164,20 +164,24 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
 #[test]
 fn what_a_cancellation_gave_back_cannot_be_booked() {
     let mut ledger = cancelled_payment_of(1_000);
-    bookings::allow(&mut ledger, "board");
+    book_transfers::allow(&mut ledger, "board");
     // The account has 1 799 200.
-    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), ErrorCode::Cancellation);
-    bookings::carry_out(&mut ledger.clone(), &bookings::sale("trades", 1_798_200));
+    book_transfers::refused(
+        &mut ledger,
+        &book_transfers::sale("trades", 1_798_201),
+        ErrorCode::Cancellation,
+    );
+    book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_798_200));
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     pay_from(&mut ledger, 2, transaction_id(1, 2));
-    bookings::carry_out(&mut ledger, &bookings::sale("trades", 1_797_700));
+    book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 1_797_700));
 }
 
 /// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a lie.
 #[test]
 fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     let mut ledger = TestLedger::funded();
-    bookings::allow(&mut ledger, "board");
+    book_transfers::allow(&mut ledger, "board");
     for n in [1, 2] {
         ledger.start_signing(n, LTC_WALLET, 500_000);
     }
@@ -185,20 +189,24 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
-    bookings::refused(&mut ledger, &bookings::sale("trades", 798_201), ErrorCode::Cancellation);
-    bookings::carry_out(&mut ledger, &bookings::sale("trades", 798_200));
+    book_transfers::refused(
+        &mut ledger,
+        &book_transfers::sale("trades", 798_201),
+        ErrorCode::Cancellation,
+    );
+    book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 798_200));
 }
 
 #[test]
 fn what_an_attested_cancellation_gave_back_is_unrestricted() {
     let mut ledger = with_observers(TestLedger::funded());
-    bookings::allow(&mut ledger, "board");
+    book_transfers::allow(&mut ledger, "board");
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     agree(&mut ledger, ChainFact::Unpaid { transfer: transfer(1), attempt: 2 }, &[FIRST, SECOND]);
     ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
-    bookings::carry_out(&mut ledger.clone(), &bookings::sale("trades", 1_799_200));
+    book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_799_200));
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.execute(spend(&ledger, 2, other_deposit())).unwrap();
 }
@@ -206,6 +214,10 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
 #[test]
 fn observers_added_later_do_not_vouch_for_a_cancellation() {
     let mut ledger = with_observers(cancelled_payment_of(1_000));
-    bookings::allow(&mut ledger, "board");
-    bookings::refused(&mut ledger, &bookings::sale("trades", 1_798_201), ErrorCode::Cancellation);
+    book_transfers::allow(&mut ledger, "board");
+    book_transfers::refused(
+        &mut ledger,
+        &book_transfers::sale("trades", 1_798_201),
+        ErrorCode::Cancellation,
+    );
 }

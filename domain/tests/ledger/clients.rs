@@ -103,9 +103,9 @@ pub(crate) fn lowered() -> TestLedger {
 
 #[test]
 fn a_book_transfer_needs_active_clients_on_both_sides() {
-    use crate::bookings::{self, BUYER, BUYER_LTC, between, sale};
+    use crate::book_transfers::{self, BUYER, BUYER_LTC, between, sale};
     let mut ledger = book_with_client_classes();
-    bookings::allow(&mut ledger, "treasury");
+    book_transfers::allow(&mut ledger, "treasury");
     let set_buyer = |ledger: &mut TestLedger, n, status| {
         let subject = SetClientStatus { clients: [BUYER].into(), status, record: Digest([7; 32]) };
         ledger.execute(ask_by_compliance(ledger, n, subject.into())).unwrap();
@@ -114,14 +114,14 @@ fn a_book_transfer_needs_active_clients_on_both_sides() {
     let days = |ledger: &TestLedger, days| active("basic", ledger.now.plus_seconds(days * DAY_S));
     let (for_a_day, for_a_week) = (days(&ledger, 1), days(&ledger, 7));
     set_buyer(&mut ledger, 1, for_a_week);
-    bookings::refused(&mut ledger, &sale("a", 1_000), ErrorCode::ClientInactive);
+    book_transfers::refused(&mut ledger, &sale("a", 1_000), ErrorCode::ClientInactive);
     set(&mut ledger, 2, for_a_day);
-    bookings::carry_out(&mut ledger, &sale("a", 1_000));
+    book_transfers::carry_out(&mut ledger, &sale("a", 1_000));
     ledger.wait(DAY_S);
-    bookings::refused(&mut ledger, &sale("b", 1_000), ErrorCode::ReviewOverdue);
+    book_transfers::refused(&mut ledger, &sale("b", 1_000), ErrorCode::ReviewOverdue);
     let since = ledger.now;
     set(&mut ledger, 3, ClientStatus::Closed { since });
-    bookings::refused(
+    book_transfers::refused(
         &mut ledger,
         &between("b", BUYER_LTC, LTC_ACCOUNT, 1),
         ErrorCode::ClientInactive,

@@ -1,7 +1,7 @@
 //! A hostile server has a whole log, and writes it again with something changed. It can link its
 //! entries as it likes, but it has nobody's key. No reader accepts the result.
 
-use crate::{bookings, commands::*, ledger::*, names::*};
+use crate::{book_transfers, commands::*, ledger::*, names::*};
 use serde_json::Value;
 use std::{iter, sync::OnceLock};
 use strongroom_domain::{
@@ -12,15 +12,15 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// A log with a changed policy and a booking, with confirmed and failed transfers, and with one under way.
+/// A log with a changed policy and a book transfer, with confirmed and failed transfers, and with one under way.
 fn history() -> &'static [RecordedEntry] {
     static HISTORY: OnceLock<Vec<RecordedEntry>> = OnceLock::new();
     HISTORY.get_or_init(|| {
         let mut ledger = TestLedger::funded();
         let proposal = ProposalId(Uuid::from_u128(0x9a));
         crate::policy::enact(&mut ledger, proposal, |_| ());
-        bookings::allow(&mut ledger, "board");
-        bookings::carry_out(&mut ledger, &bookings::sale("trades", 1_000));
+        book_transfers::allow(&mut ledger, "board");
+        book_transfers::carry_out(&mut ledger, &book_transfers::sale("trades", 1_000));
         ledger.execute(Command::RollBackLog(ledger.certificate(1, &[ANN, CAT]))).unwrap();
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
             ledger.start_signing(n, wallet, 500_000);

@@ -154,7 +154,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     let ledgers = vec![
         crate::batches::everything(),
         crate::together::approved(),
-        crate::bookings::traded(),
+        crate::book_transfers::traded(),
         crate::orders::paid_to_new_address(),
         crate::observers::paid_to_own_address(),
         crate::observers::everything(),

@@ -5,7 +5,7 @@
 //! elsewhere, so it can't take that out.
 
 use crate::{
-    bookings,
+    book_transfers,
     commands::*,
     forgetting::forget,
     genesis::*,
@@ -379,10 +379,13 @@ fn the_institution_cannot_take_out_what_covers_its_node() {
 #[test]
 fn the_institution_cannot_book_away_what_covers_its_node() {
     let mut ledger = refilled();
-    bookings::allow(&mut ledger, "board");
-    let too_much = bookings::between("interest", HOUSE, PAYER, 599_601);
-    bookings::refused(&mut ledger, &too_much, ErrorCode::OwnNode);
-    bookings::carry_out(&mut ledger, &bookings::between("interest", HOUSE, PAYER, 599_600));
+    book_transfers::allow(&mut ledger, "board");
+    let too_much = book_transfers::between("interest", HOUSE, PAYER, 599_601);
+    book_transfers::refused(&mut ledger, &too_much, ErrorCode::OwnNode);
+    book_transfers::carry_out(
+        &mut ledger,
+        &book_transfers::between("interest", HOUSE, PAYER, 599_600),
+    );
 }
 
 /// Each of the two alone would be allowed.

@@ -14,7 +14,7 @@ mod attempt;
 mod audit;
 mod backups;
 mod batches;
-mod bookings;
+mod book_transfers;
 mod calls;
 mod cancellations;
 mod ceilings;

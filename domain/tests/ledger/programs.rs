@@ -1,8 +1,8 @@
-//! Programs approve transfers up to a limit over time, and bookings, and decide nothing else. Whoever steals the
+//! Programs approve transfers up to a limit over time, and book transfers, and decide nothing else. Whoever steals the
 //! programs' keys could approve anything that programs alone can. So the log refuses policies and
 //! groups by which programs could pay any sum.
 
-use crate::{bookings, genesis::*, governance, ledger::*, names::*, policy};
+use crate::{book_transfers, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
     Amount, Command, ErrorCode, PersonId, ProposalId,
     approval_key::ApprovalKey,
@@ -98,10 +98,10 @@ fn programs_approve_transfers_but_no_changes_of_people() {
 }
 
 #[test]
-fn programs_approve_bookings_if_the_policy_asks_them() {
+fn programs_approve_book_transfers_if_the_policy_asks_them() {
     let mut ledger = book_with_programs();
-    bookings::allow(&mut ledger, "programs");
-    let proposal = bookings::open(&mut ledger, &bookings::sale("trades", 1_000));
+    book_transfers::allow(&mut ledger, "programs");
+    let proposal = book_transfers::open(&mut ledger, &book_transfers::sale("trades", 1_000));
     ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal, &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");

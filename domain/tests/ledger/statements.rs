@@ -261,7 +261,7 @@ fn the_genesis_statement_has_every_word_of_the_governance_config() {
 fn no_two_governance_configs_read_alike() {
     let network = Network::LITECOIN;
     let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
-        &|c| c.policy.bookings = quorum(2, "treasury"),
+        &|c| c.policy.book_transfers = quorum(2, "treasury"),
         &|c| c.policy.visits = Some(Visits::USUAL),
         &|c| c.policy.reserves_every_s = Some(86_400),
         &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),

@@ -1,8 +1,8 @@
-//! One signature approves several transfers and bookings. Each test that records a list also checks that single answers
+//! One signature approves several transfers and book transfers. Each test that records a list also checks that single answers
 //! would have had the same result.
 
 use crate::{
-    bookings::{self, BUYER_LTC, between, sale},
+    book_transfers::{self, BUYER_LTC, between, sale},
     commands::seen,
     forgery::check_cannot_be_altered,
     golden::same_text,
@@ -22,10 +22,10 @@ use strongroom_domain::{
 /// In the first client's account.
 const MONEY: u128 = 1_800_000;
 
-/// An institution in which two of the treasury approve transfers and bookings.
+/// An institution in which two of the treasury approve transfers and book transfers.
 fn exchange() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
-    bookings::allow(&mut ledger, "treasury");
+    book_transfers::allow(&mut ledger, "treasury");
     ledger
 }
 
@@ -88,11 +88,11 @@ fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: PersonId) ->
     why_left_out(&ledger.state, proposal, approver, ledger.now).rule
 }
 
-/// A log in which two lists approve two transfers and a booking.
+/// A log in which two lists approve two transfers and a book transfer.
 pub(crate) fn approved() -> TestLedger {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000, 2_000]);
-    proposals.push(bookings::open(&mut ledger, &sale("trades", 3_000)));
+    proposals.push(book_transfers::open(&mut ledger, &sale("trades", 3_000)));
     for approver in [ANN, BEN] {
         assert_eq!(approve(&mut ledger, &proposals, approver), proposals);
     }
@@ -120,8 +120,8 @@ fn the_statement_has_totals_and_every_warning() {
     intent.to_contract = true;
     intent.subtract_fee = true;
     ledger.execute(to_contract).unwrap();
-    let booking = bookings::open(&mut ledger, &sale("trades", 3_000));
-    proposals.extend([transfer_proposal(3), transfer_proposal(4), booking]);
+    let book_transfer = book_transfers::open(&mut ledger, &sale("trades", 3_000));
+    proposals.extend([transfer_proposal(3), transfer_proposal(4), book_transfer]);
     let text = statement_together(&ledger.state, &proposals, ANN).unwrap();
     same_text("approve-together-mixed.v1.txt", &text);
     let (shared, parts) = text.split_once("\nNumber ").unwrap();
@@ -215,37 +215,37 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
 }
 
 #[test]
-fn bookings_of_a_list_must_fit_the_balance_together() {
+fn book_transfers_of_a_list_must_fit_the_balance_together() {
     let mut ledger = exchange();
     let sales = [sale("a", MONEY - 10), sale("b", 11), sale("c", 10)];
-    let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
+    let proposals = sales.map(|book_transfer| book_transfers::open(&mut ledger, &book_transfer));
     assert_eq!(approve(&mut ledger, &proposals, ANN), proposals);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
     assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::AccountOverdraw);
 }
 
 #[test]
-fn bookings_of_a_list_must_fit_a_velocity_limit_together() {
+fn book_transfers_of_a_list_must_fit_a_velocity_limit_together() {
     let mut ledger = exchange();
-    bookings::limit(&mut ledger, strongroom_domain::policy::LimitPer::All, 100);
+    book_transfers::limit(&mut ledger, strongroom_domain::policy::LimitPer::All, 100);
     let sales = [sale("a", 90), sale("b", 11), sale("c", 10)];
-    let proposals = sales.map(|booking| bookings::open(&mut ledger, &booking));
+    let proposals = sales.map(|book_transfer| book_transfers::open(&mut ledger, &book_transfer));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), [proposals[0], proposals[2]]);
     assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::Policy);
 }
 
 #[test]
-fn two_bookings_of_a_list_do_not_cover_one_shortfall() {
+fn two_book_transfers_of_a_list_do_not_cover_one_shortfall() {
     let mut ledger = exchange();
-    bookings::carry_out(&mut ledger, &sale("everything", MONEY));
+    book_transfers::carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
-    let proposals = ["a", "b"].map(|reference| bookings::open(&mut ledger, &back(reference)));
+    let proposals = ["a", "b"].map(|reference| book_transfers::open(&mut ledger, &back(reference)));
     approve(&mut ledger, &proposals, ANN);
     assert_eq!(approve(&mut ledger, &proposals, BEN), proposals[..1]);
-    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::BookingInvalid);
+    assert_eq!(left_out_by(&ledger, proposals[1], BEN), ErrorCode::BookTransferInvalid);
     assert_eq!(approve(&mut ledger, &proposals[1..], BEN), proposals[1..]);
     assert!(ledger.state.owing.is_empty());
 }

@@ -2,7 +2,7 @@
 //! client doesn't get.
 
 use crate::{
-    bookings,
+    book_transfers,
     clearances::{
         ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
         signed_by_server,
@@ -98,13 +98,13 @@ fn a_withheld_deposit_can_only_go_where_officers_said() {
 }
 
 #[test]
-fn a_withheld_deposit_takes_no_part_in_bookings() {
+fn a_withheld_deposit_takes_no_part_in_book_transfers() {
     let (mut ledger, deposit) = returned();
-    bookings::allow(&mut ledger, "treasury");
+    book_transfers::allow(&mut ledger, "treasury");
     let withheld = AccountId::withheld(deposit);
     for (from, to) in [(withheld, LTC_ACCOUNT), (LTC_ACCOUNT, withheld)] {
-        let booking = bookings::between("trades", from, to, 1_000);
-        bookings::refused(&mut ledger, &booking, ErrorCode::AccountRestricted);
+        let book_transfer = book_transfers::between("trades", from, to, 1_000);
+        book_transfers::refused(&mut ledger, &book_transfer, ErrorCode::AccountRestricted);
     }
 }
 

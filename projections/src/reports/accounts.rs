@@ -43,11 +43,11 @@ pub static ACCOUNTS: Projection = Projection {
             "What the client owes the institution. This happens if the client spent a deposit and \
              the blockchain took the deposit back afterwards.",
         ),
-        Column::object("claim_booked", SIDES, "The bookings behind `total`: credits minus debits."),
+        Column::object("claim_booked", SIDES, "The postings behind `total`: credits minus debits."),
         Column::object(
             "shortfall_booked",
             SIDES,
-            "The bookings behind `shortfall`: debits minus credits.",
+            "The postings behind `shortfall`: debits minus credits.",
         ),
     ],
     fold,

@@ -1,6 +1,6 @@
 //! The balances of all wallets at the end of each day, and how much came in and went out.
 //!
-//! A day's first booking of an asset creates its row, which begins with the balances of the row before. In the ledger
+//! A day's first posting of an asset creates its row, which begins with the balances of the row before. In the ledger
 //! account `Custody` of a wallet, a debit is what came in, and a credit what went out.
 
 use super::wallets::journal_entries;

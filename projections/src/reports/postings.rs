@@ -45,20 +45,20 @@ pub static POSTINGS: Projection = Projection {
         ),
         Column::one_of(
             "purpose",
-            &["deposit", "payment", "network-fee", "booking", "reversal"],
-            "`network-fee`: the account paid only a transfer's fee. `booking`: money moved between accounts. \
+            &["deposit", "payment", "network-fee", "book-transfer", "reversal"],
+            "`network-fee`: the account paid only a transfer's fee. `book-transfer`: money moved between accounts. \
              `reversal`: the blockchain dropped a deposit or a payment again.",
         ),
         Column::text(
             "reference",
             "payout-4711",
-            "The number of the payout or booking in the accounting system.",
+            "The number of the payout or book transfer in the accounting system.",
         )
         .filterable()
         .optional(),
         Column::id("deposit", "The deposit that was credited or taken back.").optional(),
         Column::id("transaction", "The transfer that was paid or undone.").optional(),
-        Column::id("proposal", "The proposal of the booking.").filterable().optional(),
+        Column::id("proposal", "The proposal of the book transfer.").filterable().optional(),
     ],
     fold,
 };
@@ -104,9 +104,9 @@ fn cause_columns(
             Ok(json!({ "purpose": purpose, "deposit": deposit }))
         }
         Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
-        Cause::Booking { proposal, reference } => {
-            Ok(json!({ "purpose": Purpose::Booking, "proposal": proposal, "reference": reference }))
-        }
+        Cause::BookTransfer { proposal, reference } => Ok(
+            json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "reference": reference }),
+        ),
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Bytes, Command, Event, PersonId, Stream,
-    proposal::{Approved, Booking, Declined, ProposalEvent as E, Subject},
+    proposal::{Approved, BookTransfer, Declined, ProposalEvent as E, Subject},
 };
 
 pub static PROPOSALS: Projection = Projection {
@@ -30,10 +30,10 @@ pub static PROPOSALS: Projection = Projection {
         Column::json(
             "subject",
             r#"{"unfreeze":{"freezes":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}}"#,
-            "What exactly people are asked to approve. If a booking has more than 10 accounts, its `from` and `to` \
+            "What exactly people are asked to approve. If a book transfer has more than 10 accounts, its `from` and `to` \
              are empty here: the entry of the log has them.",
         ),
-        Column::object("booking", BOOKING, "The size of a booking.").optional(),
+        Column::object("book_transfer", BOOK_TRANSFER, "The size of a book transfer.").optional(),
         Column::id("transaction", "The transfer, if the proposal is about one.")
             .found_by(Lookup::ShortId)
             .optional(),
@@ -59,7 +59,7 @@ pub static PROPOSALS: Projection = Projection {
         Column::text(
             "reference",
             "payout-4711",
-            "The transfer's or booking's number in the accounting system.",
+            "The transfer's or book transfer's number in the accounting system.",
         )
         .found_by(Lookup::Part)
         .optional(),
@@ -97,17 +97,17 @@ pub static PROPOSALS: Projection = Projection {
     fold,
 };
 
-const BOOKING: &[Column] = &[
+const BOOK_TRANSFER: &[Column] = &[
     Column::integer("accounts", "The number of accounts on both sides."),
     Column::json(
         "sums",
         r#"{"litecoin-regtest/ltc":"1000000"}"#,
-        "How much of each asset the booking moves.",
+        "How much of each asset the book transfer moves.",
     ),
 ];
 
 const _: () =
-    assert!(Booking::MAX_LISTED == 10, "the description of `subject` contains this number");
+    assert!(BookTransfer::MAX_LISTED == 10, "the description of `subject` contains this number");
 
 pub static ANSWERS: Projection = Projection {
     name: "answers",
@@ -149,7 +149,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             let row = json!({
                 "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
                 "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
-                "booking": booking_size(rows, &opened.subject)?,
+                "book_transfer": book_transfer_size(rows, &opened.subject)?,
                 "policy_version": opened.policy_version,
                 "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
                 "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
@@ -170,8 +170,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
 
 /// Copies what lists are filtered and sorted by, because an index can't reach into another table.
 fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
-    if let Subject::Book(booking) = subject {
-        return Ok(json!({ "reference": booking.reference }));
+    if let Subject::BookTransfer(book_transfer) = subject {
+        return Ok(json!({ "reference": book_transfer.reference }));
     }
     let Subject::Transfer(proposed) = subject else { return Ok(json!({})) };
     let id = proposed.intent.transfer;
@@ -190,28 +190,30 @@ fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldErro
     Ok(copied.into_iter().map(|name| (name, transfer.get(name).clone())).collect())
 }
 
-/// Leaves out the accounts of a large booking, so that lists stay small. The result is still a [`Subject`].
+/// Leaves out the accounts of a large book transfer, so that lists stay small. The result is still a [`Subject`].
 fn shortened(subject: &Subject) -> Value {
-    if let Subject::Book(booking) = subject
-        && booking.accounts() > Booking::MAX_LISTED
+    if let Subject::BookTransfer(book_transfer) = subject
+        && book_transfer.accounts() > BookTransfer::MAX_LISTED
     {
-        let order = Booking { from: BTreeMap::new(), to: BTreeMap::new(), ..booking.clone() };
-        return json!(Subject::Book(order));
+        let order =
+            BookTransfer { from: BTreeMap::new(), to: BTreeMap::new(), ..book_transfer.clone() };
+        return json!(Subject::BookTransfer(order));
     }
     json!(subject)
 }
 
-/// The column `booking`. Both sides have the same sums, so only one is added up.
-fn booking_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
-    let Subject::Book(booking) = subject else { return Ok(Value::Null) };
-    let overflow = || FoldError::Misfit("a booking moves more than 2^128 base units".to_owned());
+/// The column `book_transfer`. Both sides have the same sums, so only one is added up.
+fn book_transfer_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
+    let Subject::BookTransfer(book_transfer) = subject else { return Ok(Value::Null) };
+    let overflow =
+        || FoldError::Misfit("a book transfer moves more than 2^128 base units".to_owned());
     let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
-    for (id, amount) in &booking.from {
+    for (id, amount) in &book_transfer.from {
         let account = rows.for_projection(&ACCOUNTS).get(&[id])?;
         let sum = sums.entry(account.text("asset").to_owned()).or_default();
         *sum = sum.checked_add(*amount).ok_or_else(overflow)?;
     }
-    Ok(json!({ "accounts": booking.accounts(), "sums": sums }))
+    Ok(json!({ "accounts": book_transfer.accounts(), "sums": sums }))
 }
 
 fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {

@@ -1,4 +1,4 @@
-//! Postings, statements and bookings in the reports.
+//! Postings, statements and book transfers in the reports.
 
 use crate::{
     histories::base_ledger,
@@ -103,9 +103,9 @@ async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
     let (projections, _directory) = read_model(&ledger).await;
     let expected = [
         ["deposit", "500000", "0", "0", "500000", "0"],
-        ["booking", "0", "400000", "0", "100000", "0"],
+        ["book-transfer", "0", "400000", "0", "100000", "0"],
         ["reversal", "0", "100000", "0", "0", "400000"],
-        ["booking", "150000", "150000", "0", "0", "250000"],
+        ["book-transfer", "150000", "150000", "0", "0", "250000"],
         ["deposit", "300000", "250000", "0", "50000", "0"],
     ];
     assert_eq!(postings(&projections).iter().map(figures).collect::<Vec<_>>(), expected);
@@ -115,14 +115,14 @@ async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
 }
 
 #[tokio::test]
-async fn a_client_sees_only_their_own_part_of_a_booking() {
+async fn a_client_sees_only_their_own_part_of_a_book_transfer() {
     let mut ledger = funded();
     let other = ledger.open_for_another_client(1);
     let proposal = ledger.book_transfer("trades", &[(LTC.account(), 7)], &[(other, 7)]);
     let (projections, _directory) = read_model(&ledger).await;
-    let booking = Filter::equals("proposal", proposal);
-    assert_eq!(rows(&projections, &POSTINGS, booking.clone()).len(), 2);
-    let own = booking.for_clients(Some([CLIENT].into()));
+    let book_transfer = Filter::equals("proposal", proposal);
+    assert_eq!(rows(&projections, &POSTINGS, book_transfer.clone()).len(), 2);
+    let own = book_transfer.for_clients(Some([CLIENT].into()));
     let lines = rows(&projections, &POSTINGS, own.clone());
     let [line] = lines.as_slice() else { panic!("{lines:?}") };
     assert_eq!((line.get("account"), line.text("reference")), (&json!(LTC.account()), "trades"));
@@ -130,7 +130,7 @@ async fn a_client_sees_only_their_own_part_of_a_booking() {
 }
 
 #[tokio::test]
-async fn a_large_booking_has_its_sums_instead_of_its_accounts() {
+async fn a_large_book_transfer_has_its_sums_instead_of_its_accounts() {
     let mut ledger = funded();
     let mut payees = Vec::new();
     for number in 1..=10 {
@@ -140,13 +140,16 @@ async fn a_large_booking_has_its_sums_instead_of_its_accounts() {
     let large = ledger.book_transfer("large", &[(LTC.account(), 50)], &payees);
     let (projections, _directory) = read_model(&ledger).await;
     let listed = row(&projections, &PROPOSALS, small);
-    assert_eq!(listed.get("subject")["book"]["to"].as_object().unwrap().len(), 9);
+    assert_eq!(listed.get("subject")["book-transfer"]["to"].as_object().unwrap().len(), 9);
     let summed = row(&projections, &PROPOSALS, large);
     let order = json!({ "reference": "large", "ordered": "2026-11-22", "from": {}, "to": {} });
-    assert_eq!(summed.get("subject")["book"], order);
+    assert_eq!(summed.get("subject")["book-transfer"], order);
     let sums = json!({ "litecoin-regtest/ltc": "50" });
-    assert_eq!(summed.get("booking"), &json!({ "accounts": 11, "sums": sums }));
-    assert_eq!(rows(&projections, &PROPOSALS, Filter::default())[0].get("booking"), &Value::Null);
+    assert_eq!(summed.get("book_transfer"), &json!({ "accounts": 11, "sums": sums }));
+    assert_eq!(
+        rows(&projections, &PROPOSALS, Filter::default())[0].get("book_transfer"),
+        &Value::Null
+    );
 }
 
 /// The account has 500,000 after 22 November, and books away 1, 2 and 4 on each of the next three days.

@@ -81,17 +81,17 @@ fn an_account_has_the_sum_of_its_journal_entries() {
 }
 
 #[test]
-fn a_booking_cannot_give_what_it_took_from_nobody() {
+fn a_book_transfer_cannot_give_what_it_took_from_nobody() {
     let mut state = opened();
     let mut books = Books::default();
     let entry = JournalEntry {
         debit: LedgerAccount::Clearing,
         credit: LedgerAccount::Client(LTC.account()),
         amount: Amount::new(5),
-        purpose: Purpose::Booking,
+        purpose: Purpose::BookTransfer,
     };
     let reference = "trades".to_owned().try_into().unwrap();
-    let cause = Cause::Booking { proposal: transfer_proposal(1), reference };
+    let cause = Cause::BookTransfer { proposal: transfer_proposal(1), reference };
     let asset = LTC.network.native_asset();
     let event = Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }));
     state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();

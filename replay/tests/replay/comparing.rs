@@ -214,7 +214,7 @@ async fn rebuild_refuses_a_damaged_log() {
 }
 
 #[tokio::test]
-async fn reports_match_the_log_after_a_booking() {
+async fn reports_match_the_log_after_a_book_transfer() {
     let dir = LogDir::new(&scenario::sample_with_book_transfer()).await;
     let model = dir.file("read.db");
     let log = dir.log.to_str().unwrap();

@@ -9,7 +9,7 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{
     Amount, Command, Date,
     approval_key::VoteEvidence,
-    proposal::{Booking, Subject},
+    proposal::{BookTransfer, Subject},
     statement::Answer,
     statement_together,
     transfer::Stopped,
@@ -109,7 +109,7 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
 async fn explain_shows_the_whole_list_that_was_signed() {
     let mut ledger = scenario::sample();
     let buyer = ledger.open_for_another_client(1);
-    let subject = Subject::Book(Booking {
+    let subject = Subject::BookTransfer(BookTransfer {
         reference: "trades".to_owned().try_into().unwrap(),
         ordered: Date::from_timestamp(ledger.now),
         from: [(LTC.account(), Amount::new(7))].into(),
@@ -119,7 +119,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let expires_at = ledger.now.plus_seconds(600);
     ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
     ledger.cast_vote(proposal, BEN, Answer::Approve).unwrap();
-    // The list carries the booking out, so the state after its entry has forgotten what the booking asked.
+    // The list carries the book transfer out, so the state after its entry has forgotten what the book transfer asked.
     let proposals = vec![proposal, transfer_proposal(2)];
     let approver = ANN;
     let text = statement_together(&ledger.state, &proposals, approver).unwrap();

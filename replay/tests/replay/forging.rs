@@ -111,13 +111,13 @@ async fn money_cannot_be_credited_without_a_deposit() {
 }
 
 #[tokio::test]
-async fn a_booking_cannot_leave_out_the_account_that_pays() {
+async fn a_book_transfer_cannot_leave_out_the_account_that_pays() {
     let dir = LogDir::new(&scenario::sample_with_book_transfer()).await;
     let mut pairs = dir.pairs();
     let last = pairs.last_mut().unwrap();
-    let mut booking = decode_entry(last);
-    booking.events.retain(|(stream, _)| *stream != Stream::Account(LTC.account()));
-    last.payload = RecordedEntry::payload(&booking.command, &booking.events).unwrap();
+    let mut book_transfer = decode_entry(last);
+    book_transfer.events.retain(|(stream, _)| *stream != Stream::Account(LTC.account()));
+    last.payload = RecordedEntry::payload(&book_transfer.command, &book_transfer.events).unwrap();
     assert_refused(&dir, &(pairs.len(), rechained(&pairs)), Fault::Violation);
 }
 

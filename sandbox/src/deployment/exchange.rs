@@ -155,7 +155,7 @@ fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
     enrol_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
-/// Enacts a policy by which programs approve bookings, and payouts to anybody from these two wallets. People still
+/// Enacts a policy by which programs approve book transfers, and payouts to anybody from these two wallets. People still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut policy = desk.policy();
@@ -185,7 +185,7 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
         rules.push(daily_limit(token.parse().expect("an asset"), MAX_TOKENS_A_DAY));
     }
     policy["rules"].as_array_mut().expect("a list").extend(rules);
-    policy["bookings"] = programs;
+    policy["book_transfers"] = programs;
     policy["compliance"]["travel_rule"] = json!({
         "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "people",
     });

@@ -6,7 +6,7 @@ use strongroom_domain::{
     AccountId, Amount, Command, Date, PaymentRequest, TransferId, decide,
     labels::LabelTarget,
     policy::Label,
-    proposal::{Booking, Subject},
+    proposal::{BookTransfer, Subject},
     proposal_context,
     statement::{self, Answer},
 };
@@ -151,7 +151,7 @@ impl Heist {
     }
 
     /// Gives the attacker's account another account's share of a book transfer, which may have many accounts.
-    pub(crate) fn disguise_booking(&mut self) -> Option<()> {
+    pub(crate) fn disguise_book_transfer(&mut self) -> Option<()> {
         let asset = self.cast.layout.network.native_asset();
         let mut to = vec![(ACCOUNTS[2], COIN / 2), (ACCOUNTS[1], 1)];
         for _ in 0..self.pick([0, 0, 12])? {
@@ -162,18 +162,18 @@ impl Heist {
         }
         let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
         let ordered = Date::from_timestamp(self.past.now);
-        let booking = |to: &[(AccountId, u128)]| {
+        let book_transfer = |to: &[(AccountId, u128)]| {
             let sum = to.iter().map(|(_, units)| units).sum();
-            Subject::from(Booking {
+            Subject::from(BookTransfer {
                 reference: reference.clone(),
                 ordered,
                 from: [(ACCOUNTS[0], Amount::new(sum))].into(),
                 to: to.iter().map(|(account, units)| (*account, Amount::new(*units))).collect(),
             })
         };
-        let (_, harmless) = self.want(booking(&to));
+        let (_, harmless) = self.want(book_transfer(&to));
         (to[0].0, to[1].0) = (to[1].0, to[0].0);
-        let (_, harmful) = self.proposal(booking(&to));
+        let (_, harmful) = self.proposal(book_transfer(&to));
         let Command::Propose { proposal, .. } = self.disguise(&harmless, &[harmful])? else {
             return None;
         };

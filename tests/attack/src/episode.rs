@@ -8,7 +8,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     key::Halted,
     next_path,
-    proposal::{Booking, Unfreeze},
+    proposal::{BookTransfer, Unfreeze},
     transfer::{AttemptFound, Lapsed, Stopped},
     wallet::{AddressDerived, Rotation},
 };
@@ -51,7 +51,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("change the policy without approval", 2, Heist::forge_policy),
     ("disguise a withdrawal", 3, Heist::disguise_payment),
     ("disguise a policy change", 2, Heist::disguise_policy),
-    ("disguise a book transfer", 1, Heist::disguise_booking),
+    ("disguise a book transfer", 1, Heist::disguise_book_transfer),
     ("set hostile labels", 1, Heist::relabel),
     ("freeze", 2, Heist::freeze),
     ("wait", 4, Heist::let_time_pass),
@@ -398,7 +398,8 @@ impl Heist {
         let reference = label(&format!("trade-{}", self.random.r#gen::<u32>()));
         let [from, to] = accounts.map(|account| [(account, amount)].into());
         self.propose(
-            Booking { reference, ordered: Date::from_timestamp(self.past.now), from, to }.into(),
+            BookTransfer { reference, ordered: Date::from_timestamp(self.past.now), from, to }
+                .into(),
         );
         Some(())
     }

@@ -64,7 +64,7 @@ pub(crate) struct Past {
     pub(crate) deposits: Vec<DepositSeen>,
     /// The payouts that the accounting system has ordered.
     pub(crate) payouts: Vec<Intent>,
-    /// The bookings and changes that the institution wants.
+    /// The book transfers and changes that the institution wants.
     pub(crate) wanted: Vec<Subject>,
     /// The true time of each transfer's first request.
     pub(crate) asked_at: BTreeMap<TransferId, u64>,

@@ -16,7 +16,7 @@ const QUORUM: usize = 2;
 #[derive(Clone, Default)]
 pub(crate) struct HouseRules {
     pub(crate) board: BTreeSet<String>,
-    /// If there are programs, they approve payments and bookings, and the board only large payments.
+    /// If there are programs, they approve payments and book transfers, and the board only large payments.
     pub(crate) programs: BTreeSet<String>,
     pub(crate) payees: Vec<String>,
     /// If this is set, everybody else may be paid.
@@ -49,7 +49,7 @@ pub(crate) enum FrozenScope {
 #[derive(Clone, Debug)]
 pub(crate) enum Matter {
     Payment(AskedPayment),
-    Booking { order: String, to: BTreeMap<String, u128> },
+    BookTransfer { order: String, to: BTreeMap<String, u128> },
     MaxFee { transfer: String, max_fee: u128 },
     Policy { payees: Vec<String>, contracts: Vec<String>, limit: u128 },
     Rotation { wallet: usize, successor: usize, max_fee: u128, total: u128 },
@@ -100,7 +100,7 @@ impl Judge {
                 Matter::Payment(payment) if payment.amount > *large => {
                     reached_at(daily)?.max(reached_at(board)?)
                 }
-                Matter::Payment(_) | Matter::Booking { .. } => reached_at(daily)?,
+                Matter::Payment(_) | Matter::BookTransfer { .. } => reached_at(daily)?,
                 _ => reached_at(board)?,
             };
             Some((matter, time))
@@ -239,7 +239,7 @@ impl Judge {
                     is_listed |=
                         self.addresses.get(&payee).is_some_and(|(owner, _)| owner == successor);
                 }
-                Matter::Booking { order, to } => {
+                Matter::BookTransfer { order, to } => {
                     booked.extend(to.get(&payment.account).map(|amount| (order, *amount)));
                 }
                 _ => {}

@@ -294,7 +294,7 @@ impl Heist {
         let matter = page.matter(&ReadingContext { wallets, transfer })?;
         let agrees = match self.cast.programs.iter().position(|program| program.id == approver) {
             Some(program) => self.program_approves(program, subject),
-            None if matches!(matter, Matter::Booking { .. } | Matter::Policy { .. }) => {
+            None if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) => {
                 self.is_expected(approver, proposal, page)?
             }
             None => true,
@@ -321,7 +321,7 @@ impl Heist {
     fn report_approval(&mut self, proposal: ProposalId, matter: Matter, approver: PersonId) {
         self.score.life(match matter {
             Matter::Payment(_) => "approvals of withdrawals and calls",
-            Matter::Booking { .. } => "approvals of book transfers",
+            Matter::BookTransfer { .. } => "approvals of book transfers",
             Matter::Policy { .. } => "approvals of policy changes",
             Matter::Rotation { .. } => "approvals of rotations",
             Matter::MaxFee { .. } => "approvals of max fees and cancellations",

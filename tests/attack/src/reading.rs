@@ -50,7 +50,7 @@ impl Page {
         if has("PAY ") {
             self.payment(context).map(Matter::Payment)
         } else if has("BOOK ") {
-            self.booking()
+            self.book_transfer()
         } else if has("PUT IN FORCE ") {
             Some(self.policy())
         } else if has("GIVE UP A WALLET") {
@@ -123,7 +123,7 @@ impl Page {
         below.take_while(|line| line.starts_with("  "))
     }
 
-    fn booking(&self) -> Option<Matter> {
+    fn book_transfer(&self) -> Option<Matter> {
         let mut to = BTreeMap::new();
         for (line, next) in self.lines().zip(self.lines().skip(1)) {
             if let Some(quantity) = line.strip_prefix("To:") {
@@ -133,7 +133,7 @@ impl Page {
                 );
             }
         }
-        Some(Matter::Booking { order: self.field("Reference:")?.to_owned(), to })
+        Some(Matter::BookTransfer { order: self.field("Reference:")?.to_owned(), to })
     }
 
     /// Reads the new destinations and the new velocity limit. The judge goes on enforcing every other rule.

@@ -237,7 +237,7 @@ impl Cast {
         let mut policy = Policy {
             version,
             proposal_lifetime_s: LIFETIME_S,
-            bookings: quorum(2, "board"),
+            book_transfers: quorum(2, "board"),
             ..policy_for(Vec::new(), [(asset, MAX_FEE)])
         };
         for (number, address) in self.payees.iter().take(if widened { 3 } else { 2 }).enumerate() {
@@ -263,9 +263,9 @@ impl Cast {
             policy.rules.push(rule("observed", observed));
         }
         if self.has(Safeguard::Programs) {
-            policy.bookings = vec![Requirement { approvals: 2, group: label("programs") }];
+            policy.book_transfers = vec![Requirement { approvals: 2, group: label("programs") }];
             let scope = Scope { assets: self.assets().into_iter().collect(), ..Scope::default() };
-            let approvals = Approvals { require: policy.bookings.clone() };
+            let approvals = Approvals { require: policy.book_transfers.clone() };
             policy.rules[1] = PolicyRule { scope, ..rule("programs-agree", approvals) };
         }
         for asset in self.assets() {

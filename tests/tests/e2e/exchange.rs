@@ -44,7 +44,7 @@ fn an_exchange_runs_its_day_without_people() {
     let thief = Thief::new(&strongroom, &exchange, &compliance);
     let unordered = thief.request(&thief.payout("nobody-ordered-it", SMALL));
     thief.changed_payouts_are_declined();
-    thief.a_changed_booking_is_declined();
+    thief.a_changed_book_transfer_is_declined();
     thief.the_fee_stays_below_the_policys_max_fee();
     thief.true_orders_stop_at_the_hot_wallets_limit();
     thief.other_wallets_pay_no_stranger();
@@ -152,19 +152,20 @@ impl<'a> Thief<'a> {
         }
     }
 
-    fn a_changed_booking_is_declined(&self) {
+    fn a_changed_book_transfer_is_declined(&self) {
         let desk = &self.strongroom.desk;
         let own_funds = &self.exchange.ether;
         let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "account");
-        let booking = |amount: u128| {
+        let book_transfer = |amount: u128| {
             let amount = amount.to_string();
-            json!({ "subject": { "book": {
+            json!({ "subject": { "book-transfer": {
                 "reference": "interest", "ordered": self.today,
                 "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
             }}})
         };
-        self.store("interest", booking(1));
-        let proposal = text(&desk.initiator().post("/proposals", &booking(LARGE)).ok(), "proposal");
+        self.store("interest", book_transfer(1));
+        let proposal =
+            text(&desk.initiator().post("/proposals", &book_transfer(LARGE)).ok(), "proposal");
         let is_declined = |answer: &Value| answer["proposal"]["state"] == "rejected";
         desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_declined);
         assert_eq!(desk.available(&accomplice), 0);

@@ -56,7 +56,7 @@ impl Policy {
                 Refusal::new(kind, format!("rule {}: {reason}", rule.id))
             })?;
         }
-        self.check_bookings()?;
+        self.check_book_transfers()?;
         self.check_functions()?;
         self.check_anybody()
     }
@@ -84,14 +84,14 @@ impl Policy {
         Ok(())
     }
 
-    fn check_bookings(&self) -> Result<(), Refusal> {
-        check_requirements(&self.bookings).map_err(|Refusal { rule, reason }| {
-            Refusal::new(rule, format!("bookings: {reason}"))
+    fn check_book_transfers(&self) -> Result<(), Refusal> {
+        check_requirements(&self.book_transfers).map_err(|Refusal { rule, reason }| {
+            Refusal::new(rule, format!("book-transfers: {reason}"))
         })?;
-        if self.bookings.is_empty() || is_quorum(&self.bookings) {
+        if self.book_transfers.is_empty() || is_quorum(&self.book_transfers) {
             return Ok(());
         }
-        invalid("bookings: two or more must approve")
+        invalid("book-transfers: two or more must approve")
     }
 
     /// Refuses a policy that doesn't fit into an entry of the log, before anybody is asked about it.

@@ -25,7 +25,7 @@ pub enum FindingKind {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LintFinding {
-    /// The rule's id, `bookings`, `token-` and a symbol, or `network-` and a name.
+    /// The rule's id, `book-transfers`, `token-` and a symbol, or `network-` and a name.
     pub rule: Label,
     pub kind: FindingKind,
     pub reason: String,
@@ -63,13 +63,13 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
 }
 
 fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
-    if policy.bookings.is_empty() || policy.limits_book_transfers() {
+    if policy.book_transfers.is_empty() || policy.limits_book_transfers() {
         return None;
     }
     let reason = "its approvers can move every balance to one account: add a `book-velocity` rule"
         .to_owned();
     Some(LintFinding {
-        rule: Label::try_from("bookings".to_owned()).ok()?,
+        rule: Label::try_from("book-transfers".to_owned()).ok()?,
         kind: FindingKind::Hole,
         reason,
     })

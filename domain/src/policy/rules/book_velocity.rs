@@ -220,8 +220,8 @@ mod tests {
     #[test]
     fn the_linter_reports_book_transfers_without_a_limit() {
         let is_reported = |rules: Vec<PolicyRule>| {
-            let policy = Policy { bookings: vec![ask(2, "desk")], ..policy(rules) };
-            lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("bookings"))
+            let policy = Policy { book_transfers: vec![ask(2, "desk")], ..policy(rules) };
+            lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("book-transfers"))
         };
         assert!(is_reported(Vec::new()));
         assert!(!is_reported(vec![rule("x-books", limit(LimitPer::All, 1))]));

@@ -103,7 +103,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
             max_age_s: 600,
         }),
         reserves_every_s: None,
-        bookings: Vec::new(),
+        book_transfers: Vec::new(),
         visits: None,
         compliance: None,
     }

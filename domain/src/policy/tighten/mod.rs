@@ -61,8 +61,9 @@ impl Policy {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
         }
         self.upkeep_tightens(old)?;
-        if !self.bookings.is_empty() && !asks_more(&self.bookings, &old.bookings) {
-            return looser("bookings are new, or need fewer approvals");
+        if !self.book_transfers.is_empty() && !asks_more(&self.book_transfers, &old.book_transfers)
+        {
+            return looser("book transfers are new, or need fewer approvals");
         }
         if self.proposal_lifetime_s > old.proposal_lifetime_s {
             return looser("proposals stay open longer");

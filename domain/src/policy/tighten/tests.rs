@@ -24,7 +24,7 @@ fn old() -> Policy {
     ]);
     policy.cancellation_fees.extend([(ETH.network(), Amount::new(5))]);
     policy.reserves_every_s = Some(DAY);
-    policy.bookings = vec![ask(3, "desk")];
+    policy.book_transfers = vec![ask(3, "desk")];
     policy
 }
 
@@ -57,9 +57,9 @@ fn first_step(policy: &mut Policy, change: impl FnOnce(&mut Vec<Step>)) {
 fn a_policy_with_any_stricter_part_is_tighter() {
     let changes: [Change; 27] = [
         |_| (),
-        |p| p.bookings.clear(),
-        |p| p.bookings = vec![ask(4, "desk")],
-        |p| p.bookings.push(ask(1, "board")),
+        |p| p.book_transfers.clear(),
+        |p| p.book_transfers = vec![ask(4, "desk")],
+        |p| p.book_transfers.push(ask(1, "board")),
         |p| p.visits = Some(Visits::USUAL),
         |p| p.visits = Some(Visits { max_age_s: 3_600, transfer_lifetime_s: 60 }),
         |p| p.reserves_every_s = Some(DAY - 1),
@@ -94,8 +94,8 @@ fn a_policy_with_any_stricter_part_is_tighter() {
 #[test]
 fn a_policy_with_any_looser_part_is_not_tighter() {
     let changes: [Change; 31] = [
-        |p| p.bookings = vec![ask(2, "desk")],
-        |p| p.bookings = vec![ask(4, "board")],
+        |p| p.book_transfers = vec![ask(2, "desk")],
+        |p| p.book_transfers = vec![ask(4, "board")],
         |p| p.visits = Some(Visits { max_age_s: 86_401, ..Visits::USUAL }),
         |p| p.visits = Some(Visits { transfer_lifetime_s: 1_209_601, ..Visits::USUAL }),
         |p| p.reserves_every_s = Some(DAY + 1),
@@ -148,9 +148,9 @@ fn asking_where_nobody_was_asked_is_not_tighter() {
 }
 
 #[test]
-fn only_a_quorum_allows_bookings() {
-    let without_bookings = Policy { bookings: Vec::new(), ..old() };
-    assert!(old().tightens(&without_bookings).is_err());
+fn only_a_quorum_allows_book_transfers() {
+    let without_book_transfers = Policy { book_transfers: Vec::new(), ..old() };
+    assert!(old().tightens(&without_book_transfers).is_err());
 }
 
 fn anybody_else() -> Destination {

@@ -4,7 +4,7 @@
 mod abandon;
 mod accept_list;
 mod admit_counterparty;
-mod book;
+mod book_transfer;
 mod change_key;
 mod clearance;
 mod confirm_on_chain;
@@ -26,8 +26,8 @@ mod withhold;
 
 pub use abandon::{Abandon, ForeignTransaction};
 pub use accept_list::AcceptList;
-pub use book::Booking;
-pub(crate) use book::{BookedSums, booking_quorums};
+pub use book_transfer::BookTransfer;
+pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
 pub use clearance::ProposedClearance;
 pub use confirm_on_chain::ConfirmOnChain;
 pub use credit_difference::CreditDifference;
@@ -118,10 +118,10 @@ macro_rules! proposal_kinds {
 
 proposal_kinds! {
     // The name in the log, the type of the question, the roles that may ask it, and the list of the governance
-    // quorums that says who decides. The policy says who decides about transfers and bookings, so the list in their
+    // quorums that says who decides. The policy says who decides about transfers and book transfers, so the list in their
     // rows isn't used.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
-    "book" = Book(Booking), [Initiator] => release;
+    "book-transfer" = BookTransfer(BookTransfer), [Initiator] => release;
     "key-ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
     "policy-change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
     "people" = People(PeopleChange), [Administrator, Initiator, Officer] => people;

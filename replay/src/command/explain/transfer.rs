@@ -22,9 +22,9 @@ pub(super) struct TransferStory {
     proposal: Option<ProposalId>,
     /// The entry that opened the proposal, and the proposal before any answer.
     opened: Option<(Head, Answers)>,
-    /// The open bookings, and the entries that opened them. An entry can approve the transfer together with a booking,
+    /// The open book transfers, and the entries that opened them. An entry can approve the transfer together with a book transfer,
     /// which the state after that entry has forgotten.
-    bookings: BTreeMap<ProposalId, (Head, Opened)>,
+    book_transfers: BTreeMap<ProposalId, (Head, Opened)>,
     /// The statement of the current entry, if that approves the transfer together with others.
     signed_together: Option<String>,
     transaction: Option<Txid>,
@@ -38,7 +38,7 @@ impl Story for TransferStory {
         if recorded_event.number == 1 {
             self.signed_together = self.statement_together(narrator);
         }
-        self.note_booking(narrator.state, recorded_event);
+        self.note_book_transfer(narrator.state, recorded_event);
         self.note(narrator.state, recorded_event);
         let intent = self.intent.as_ref()?;
         let payment = PaymentNarrator { narrator, intent };
@@ -91,7 +91,7 @@ impl TransferStory {
             intent: None,
             proposal: None,
             opened: None,
-            bookings: BTreeMap::new(),
+            book_transfers: BTreeMap::new(),
             signed_together: None,
             transaction: None,
             frozen_by,
@@ -124,14 +124,14 @@ impl TransferStory {
         }
     }
 
-    fn note_booking(&mut self, state: &State, recorded_event: RecordedEvent<'_>) {
+    fn note_book_transfer(&mut self, state: &State, recorded_event: RecordedEvent<'_>) {
         let Stream::Proposal(id) = recorded_event.stream else { return };
         if let Event::Proposal(ProposalEvent::Opened(opened)) = recorded_event.event
-            && matches!(opened.subject, Subject::Book(_))
+            && matches!(opened.subject, Subject::BookTransfer(_))
         {
-            self.bookings.insert(id, (recorded_event.head, opened.clone()));
+            self.book_transfers.insert(id, (recorded_event.head, opened.clone()));
         } else if !state.opened_at.contains_key(&id) {
-            self.bookings.remove(&id);
+            self.book_transfers.remove(&id);
         }
     }
 
@@ -146,12 +146,13 @@ impl TransferStory {
         let state = narrator.state;
         let mut list = Vec::new();
         for &proposal in proposals {
-            let (opened_at, opened) = if let Some((head, booking)) = self.bookings.get(&proposal) {
-                (*head, booking)
-            } else {
-                let answers = state.proposals.get(&proposal)?.answers()?;
-                (*state.opened_at.get(&proposal)?, &answers.opened)
-            };
+            let (opened_at, opened) =
+                if let Some((head, book_transfer)) = self.book_transfers.get(&proposal) {
+                    (*head, book_transfer)
+                } else {
+                    let answers = state.proposals.get(&proposal)?.answers()?;
+                    (*state.opened_at.get(&proposal)?, &answers.opened)
+                };
             let context = ProposalContext { log: narrator.governance.log, proposal, opened_at };
             list.push(ListedProposal { context, opened });
         }

@@ -121,7 +121,7 @@ fn an_answer_names_the_log_that_it_is_computed_from() {
 }
 
 #[test]
-fn a_booking_changes_positions_and_is_among_the_movements() {
+fn a_book_transfer_changes_positions_and_is_among_the_movements() {
     let mirror = Mirror::supervising(scenario::sample_with_book_transfer().entries);
     let (exit_code, output) = mirror.reads(&mirror.pairs, &[]);
     assert_eq!(exit_code, 0, "{output}");

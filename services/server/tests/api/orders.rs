@@ -1,4 +1,4 @@
-//! The requests of an accounting system: payouts with a reference, bookings, and accounts of its clients.
+//! The requests of an accounting system: payouts with a reference, book transfers, and accounts of its clients.
 
 use serde_json::{Map, Value, json};
 use strongroom_commands_testkit::BusExt as _;
@@ -23,17 +23,17 @@ fn payout(home: &ServerHome) -> Value {
     body
 }
 
-fn booking(from: &Value, to: &Value) -> Value {
+fn book_transfer(from: &Value, to: &Value) -> Value {
     let book = json!({ "reference": "trades", "ordered": today(), "from": from, "to": to });
-    json!({ "subject": { "book": book } })
+    json!({ "subject": { "book-transfer": book } })
 }
 
-/// A server whose policy lets two of the board approve bookings.
-fn home_with_bookings() -> ServerHome {
+/// A server whose policy lets two of the board approve book transfers.
+fn home_with_book_transfers() -> ServerHome {
     let home = ServerHome::new();
     home.with_bus(async |bus| {
         bus.change_policy(|policy| {
-            policy.bookings = vec!["2 of board".parse().unwrap()];
+            policy.book_transfers = vec!["2 of board".parse().unwrap()];
         })
         .await;
     });
@@ -116,13 +116,13 @@ async fn the_maker_calls_off_an_approved_payment() {
 }
 
 #[tokio::test]
-async fn a_booking_takes_effect_once() {
-    let home = home_with_bookings();
+async fn a_book_transfer_takes_effect_once() {
+    let home = home_with_book_transfers();
     let server = home.serve().await;
     let ian = home.token("ian");
     let (limited, buyer) = token_for_one_client(&home, &server).await;
     let seller = home.account.to_string();
-    let body = booking(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
+    let body = book_transfer(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
     server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role-missing");
     let first = server.post(&ian, "/proposals", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
@@ -140,14 +140,14 @@ async fn a_booking_takes_effect_once() {
 
 /// The rules refuse it, because its accounts don't exist.
 #[tokio::test]
-async fn the_longest_booking_fits_into_a_request() {
-    let home = home_with_bookings();
+async fn the_longest_book_transfer_fits_into_a_request() {
+    let home = home_with_book_transfers();
     let server = home.serve().await;
     let side = || {
         let part = |_| (Uuid::now_v7().to_string(), json!(u128::MAX.to_string()));
         Value::Object((0..500).map(part).collect::<Map<_, _>>())
     };
-    let body = booking(&side(), &side());
+    let body = book_transfer(&side(), &side());
     let answer = server.post(&home.token("ian"), "/proposals", "b", &body).await;
     answer.is_problem(422, "refused/account-state");
     server.stop().await;
@@ -155,7 +155,7 @@ async fn the_longest_booking_fits_into_a_request() {
 
 #[tokio::test]
 async fn a_posting_tells_a_webhook_its_cause_and_amount() {
-    let home = home_with_bookings();
+    let home = home_with_book_transfers();
     let (url, mut came) = receiver().await;
     write_private(&home.path("erp.secret"), SECRET);
     let config = format!(
@@ -170,12 +170,12 @@ async fn a_posting_tells_a_webhook_its_cause_and_amount() {
     assert_eq!(credited["data"]["payload"]["entries"][0]["amount"], deposit["amount"]);
     let (_, buyer) = token_for_one_client(&home, &server).await;
     let seller = home.account.to_string();
-    let body = booking(&json!({ &seller: "7" }), &json!({ &buyer: "7" }));
+    let body = book_transfer(&json!({ &seller: "7" }), &json!({ &buyer: "7" }));
     let proposed = server.post(&ian, "/proposals", "b", &body).await;
     reach_quorum(&home, &server, &proposed.text("proposal")).await;
     let (_, booked) = came.recv().await.unwrap();
     assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
-    assert_eq!(booked["data"]["payload"]["cause"]["booking"]["reference"], "trades");
+    assert_eq!(booked["data"]["payload"]["cause"]["book-transfer"]["reference"], "trades");
     server.stop().await;
 }
 

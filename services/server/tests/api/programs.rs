@@ -63,7 +63,7 @@ async fn pass_on(
     answer
 }
 
-/// A server whose policy lets the board approve bookings.
+/// A server whose policy lets the board approve book transfers.
 struct ProxiedServer {
     home: ServerHome,
     server: Running,
@@ -139,7 +139,8 @@ impl ProxiedServer {
     async fn open() -> Self {
         let home = ServerHome::new();
         let other_account = home.with_bus(async |bus| {
-            bus.change_policy(|policy| policy.bookings = vec!["2 of board".parse().unwrap()]).await;
+            bus.change_policy(|policy| policy.book_transfers = vec!["2 of board".parse().unwrap()])
+                .await;
             bus.open_account(Network::LITECOIN_REGTEST).await
         });
         let server = home.serve().await;
@@ -173,8 +174,8 @@ impl ProxiedServer {
         body
     }
 
-    fn booking(&self, reference: &str, amount: &str) -> Value {
-        json!({ "subject": { "book": {
+    fn book_transfer(&self, reference: &str, amount: &str) -> Value {
+        json!({ "subject": { "book-transfer": {
             "reference": reference, "ordered": Date::from_timestamp(clock::now()),
             "from": { self.home.account.to_string(): amount },
             "to": { self.other_account.to_string(): amount },
@@ -187,7 +188,7 @@ impl ProxiedServer {
         self.server.post(&self.home.token("ian"), path, &key, body).await.body
     }
 
-    /// Requests a payout or a booking, and returns its proposal.
+    /// Requests a payout or a book transfer, and returns its proposal.
     async fn request(&self, body: &Value) -> String {
         let path = if body["subject"].is_null() { "/transactions" } else { "/proposals" };
         let response = self.post(path, body).await;
@@ -271,8 +272,8 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
         expected.push((proxied.request(&payout).await, answer));
     }
     for (amount, answer) in [("5", "approve"), ("6", "decline")] {
-        proxied.show(&format!("/orders/{amount}"), &proxied.booking(amount, "5"));
-        expected.push((proxied.request(&proxied.booking(amount, amount)).await, answer));
+        proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
+        expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, answer));
     }
     // This reference looks like a path, and like the statement's last line.
     let hash = "0".repeat(64);

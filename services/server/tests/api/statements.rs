@@ -1,10 +1,10 @@
-//! Statements of accounts, and the receipts of their lines, after a booking between two clients.
+//! Statements of accounts, and the receipts of their lines, after a book transfer between two clients.
 
 use serde_json::json;
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network,
-    proposal::{Booking, Subject},
+    proposal::{BookTransfer, Subject},
 };
 use strongroom_eventlog::Receipt;
 use strongroom_service::clock;
@@ -21,11 +21,12 @@ const BUYERS_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xc2));
 const REFERENCE: &str = "=1+2";
 
 /// A server whose account has booked 7 of its 100,000,000 to the buyer.
-fn home_after_a_booking() -> ServerHome {
+fn home_after_a_book_transfer() -> ServerHome {
     let home = ServerHome::new();
     let seller = home.account;
     home.with_bus(async move |bus| {
-        bus.change_policy(|policy| policy.bookings = vec!["2 of board".parse().unwrap()]).await;
+        bus.change_policy(|policy| policy.book_transfers = vec!["2 of board".parse().unwrap()])
+            .await;
         let asset = Network::LITECOIN_REGTEST.native_asset();
         let open = Command::OpenAccount {
             account: BUYERS_ACCOUNT,
@@ -34,13 +35,13 @@ fn home_after_a_booking() -> ServerHome {
             person: person("ian"),
         };
         bus.run(open).await;
-        let booking = Booking {
+        let book_transfer = BookTransfer {
             reference: REFERENCE.to_owned().try_into().unwrap(),
             ordered: Date::from_timestamp(clock::now()),
             from: [(seller, Amount::new(7))].into(),
             to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
         };
-        bus.propose_and_approve(Subject::Book(booking)).await;
+        bus.propose_and_approve(Subject::BookTransfer(book_transfer)).await;
     });
     home
 }
@@ -55,7 +56,7 @@ fn buyers_token(home: &ServerHome) -> String {
 
 #[tokio::test]
 async fn a_statement_comes_in_pages_of_json_or_csv() {
-    let home = home_after_a_booking();
+    let home = home_after_a_book_transfer();
     let server = home.serve().await;
     let eve = home.token("eve");
     let path = format!("/accounts/{}/statement", home.account);
@@ -71,7 +72,7 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
     let csv = server.send("GET", &format!("/api/v1{rest}"), &headers, "").await;
     let text = csv.body.as_str().unwrap();
     assert!(
-        text.contains(&format!(",0,0.00000007,0,0.99999993,0,booking,'{REFERENCE},")),
+        text.contains(&format!(",0,0.00000007,0,0.99999993,0,book-transfer,'{REFERENCE},")),
         "{text}"
     );
     for wrong in ["from=2026-2-1", "from=2026-02-02&to=2026-02-01", "limit=0", "day=1"] {
@@ -82,7 +83,7 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
 
 #[tokio::test]
 async fn a_client_gets_the_receipts_of_their_own_lines_only() {
-    let home = home_after_a_booking();
+    let home = home_after_a_book_transfer();
     let (server, _witnesses) = witnessed(&home, "").await;
     let buyer = buyers_token(&home);
     let statement = server.get(&buyer, &format!("/accounts/{BUYERS_ACCOUNT}/statement")).await;

@@ -4,7 +4,7 @@
 //! If a signer accepts the attacker's entries, each test carries its exploit out and fails with the result.
 
 use strongroom_domain::policy::{Delay, PolicyRule, Scope, Threshold};
-use strongroom_domain::proposal::{Booking, Subject};
+use strongroom_domain::proposal::{BookTransfer, Subject};
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::statement::Answer;
 use strongroom_domain::{
@@ -132,7 +132,7 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
 #[test]
 fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let (mut cluster, wallet, _) =
-        governed_by(clock(), |policy| policy.bookings = quorum(2, "board"));
+        governed_by(clock(), |policy| policy.book_transfers = quorum(2, "board"));
     let accounts = [(); 10].map(|()| AccountId(Uuid::now_v7()));
     for account in accounts {
         let (client, asset) = (ClientId(Uuid::now_v7()), NETWORK.native_asset());
@@ -140,7 +140,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     }
     let attacker = accounts[0];
     let share = |account| (account, Amount::new(if account == attacker { COIN - 9 } else { 1 }));
-    let subject = Subject::from(Booking {
+    let subject = Subject::from(BookTransfer {
         reference: label("interest-december"),
         ordered: Date::from_timestamp(cluster.ledger.now),
         from: [(wallet.account, Amount::new(COIN))].into(),

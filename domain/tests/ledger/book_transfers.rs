@@ -1,4 +1,4 @@
-//! Bookings change what clients are owed, and nothing on any chain. Money that can't be booked is also tested in
+//! Book transfers change what clients are owed, and nothing on any chain. Money that can't be booked is also tested in
 //! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by programs in `programs.rs`.
 
 use crate::{
@@ -20,7 +20,7 @@ use strongroom_domain::{
     decide,
     freeze::{self, FreezeScope},
     policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
-    proposal::{Booking, ProveReserves, Subject},
+    proposal::{BookTransfer, ProveReserves, Subject},
     reserves::Claims,
     statement::Answer,
 };
@@ -35,30 +35,35 @@ const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
 /// In each account of the first client.
 const MONEY: u128 = 1_800_000;
 
-/// Opens the buyer's accounts, and lets two of the group approve bookings.
+/// Opens the buyer's accounts, and lets two of the group approve book transfers.
 pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
         ledger
             .execute(Command::OpenAccount { account, client: BUYER, asset, person: MAKER })
             .unwrap();
     }
-    policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.bookings = quorum(2, group));
+    policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.book_transfers = quorum(2, group));
 }
 
-/// An institution with an officer, in which two of the treasury approve bookings.
+/// An institution with an officer, in which two of the treasury approve book transfers.
 fn exchange() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     allow(&mut ledger, "treasury");
     ledger
 }
 
-/// One side of a booking, in which each account has the same amount.
+/// One side of a book transfer, in which each account has the same amount.
 fn side(accounts: &[AccountId], units: u128) -> BTreeMap<AccountId, Amount> {
     accounts.iter().map(|account| (*account, Amount::new(units))).collect()
 }
 
-pub(crate) fn between(reference: &str, from: AccountId, to: AccountId, units: u128) -> Booking {
-    Booking {
+pub(crate) fn between(
+    reference: &str,
+    from: AccountId,
+    to: AccountId,
+    units: u128,
+) -> BookTransfer {
+    BookTransfer {
         reference: label(reference),
         ordered: "2026-11-22".parse().unwrap(),
         from: side(&[from], units),
@@ -67,34 +72,34 @@ pub(crate) fn between(reference: &str, from: AccountId, to: AccountId, units: u1
 }
 
 /// The buyer gets LTC from the first client.
-pub(crate) fn sale(reference: &str, units: u128) -> Booking {
+pub(crate) fn sale(reference: &str, units: u128) -> BookTransfer {
     between(reference, LTC_ACCOUNT, BUYER_LTC, units)
 }
 
-fn id_of(booking: &Booking) -> ProposalId {
-    ProposalId::ordered(&booking.reference, booking.ordered)
+fn id_of(book_transfer: &BookTransfer) -> ProposalId {
+    ProposalId::ordered(&book_transfer.reference, book_transfer.ordered)
 }
 
-fn propose(ledger: &TestLedger, booking: &Booking) -> Command {
-    let subject = Subject::Book(booking.clone());
+fn propose(ledger: &TestLedger, book_transfer: &BookTransfer) -> Command {
+    let subject = Subject::BookTransfer(book_transfer.clone());
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal: id_of(booking), subject, maker: MAKER, expires_at }
+    Command::Propose { proposal: id_of(book_transfer), subject, maker: MAKER, expires_at }
 }
 
-pub(crate) fn open(ledger: &mut TestLedger, booking: &Booking) -> ProposalId {
-    ledger.execute(propose(ledger, booking)).unwrap();
-    id_of(booking)
+pub(crate) fn open(ledger: &mut TestLedger, book_transfer: &BookTransfer) -> ProposalId {
+    ledger.execute(propose(ledger, book_transfer)).unwrap();
+    id_of(book_transfer)
 }
 
-pub(crate) fn carry_out(ledger: &mut TestLedger, booking: &Booking) {
-    let proposal = open(ledger, booking);
+pub(crate) fn carry_out(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
+    let proposal = open(ledger, book_transfer);
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
     assert_eq!(ledger.debit_balance(LedgerAccount::Clearing), 0);
 }
 
-pub(crate) fn refused(ledger: &mut TestLedger, booking: &Booking, rule: ErrorCode) {
-    ledger.refused(propose(ledger, booking), rule);
+pub(crate) fn refused(ledger: &mut TestLedger, book_transfer: &BookTransfer, rule: ErrorCode) {
+    ledger.refused(propose(ledger, book_transfer), rule);
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
@@ -119,9 +124,9 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
 }
 
 /// Each of the accounts gets so much from the payer.
-fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u128) -> Booking {
+fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u128) -> BookTransfer {
     let sum = units * u128::try_from(accounts.len()).unwrap();
-    Booking { to: side(accounts, units), ..between(reference, payer, payer, sum) }
+    BookTransfer { to: side(accounts, units), ..between(reference, payer, payer, sum) }
 }
 
 /// The buyer gets 5 000 in ether, and pays 3 000 of it for 1 000 in LTC.
@@ -151,39 +156,40 @@ fn a_trade_changes_all_balances_in_one_entry() {
 
 /// Golden files beside those of `golden.rs`, which have one event of each type.
 #[test]
-fn a_booking_is_written_as_in_its_golden_files() {
+fn a_book_transfer_is_written_as_in_its_golden_files() {
     let mut ledger = exchange();
-    let booking = sale("trades", 1_000);
-    carry_out(&mut ledger, &booking);
+    let book_transfer = sale("trades", 1_000);
+    carry_out(&mut ledger, &book_transfer);
     let (_, posted) = &ledger.history.last().unwrap().events[2];
     let fields = String::from_utf8(posted.encode().unwrap()).unwrap();
-    same_text("account.posted-by-booking.v1.txt", &fields);
-    let subject = serde_json::to_string(&Subject::Book(booking)).unwrap();
-    same_text("proposal.subject-book.v1.txt", &subject);
+    same_text("account.posted-by-book-transfer.v1.txt", &fields);
+    let subject = serde_json::to_string(&Subject::BookTransfer(book_transfer)).unwrap();
+    same_text("proposal.subject-book-transfer.v1.txt", &subject);
 }
 
 #[test]
 fn nobody_can_book_unless_the_policy_says_who_approves() {
-    refused(&mut TestLedger::funded(), &sale("trades", 1_000), ErrorCode::BookingInvalid);
+    refused(&mut TestLedger::funded(), &sale("trades", 1_000), ErrorCode::BookTransferInvalid);
 }
 
 #[test]
-fn a_policy_asks_a_real_quorum_about_bookings() {
+fn a_policy_asks_a_real_quorum_about_book_transfers() {
     let mut ledger = TestLedger::with_officers();
-    for (bookings, rule) in [
+    for (book_transfers, rule) in [
         (quorum(1, "treasury"), ErrorCode::PolicyInvalid),
         ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), ErrorCode::PolicyInvalid),
         (quorum(2, "nobody"), ErrorCode::QuorumUnmeetable),
         (quorum(3, "treasury"), ErrorCode::GovernanceTooWeak),
     ] {
-        let proposal =
-            policy::propose(&ledger, POLICY_PROPOSAL, |policy| policy.bookings = bookings);
+        let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {
+            policy.book_transfers = book_transfers
+        });
         ledger.refused(proposal, rule);
     }
 }
 
 #[test]
-fn only_an_initiator_proposes_a_booking() {
+fn only_an_initiator_proposes_a_book_transfer() {
     let mut ledger = exchange();
     let mut command = propose(&ledger, &sale("trades", 1_000));
     let Command::Propose { maker, .. } = &mut command else { unreachable!() };
@@ -192,40 +198,44 @@ fn only_an_initiator_proposes_a_booking() {
 }
 
 #[test]
-fn a_booking_neither_creates_nor_destroys_money() {
+fn a_book_transfer_neither_creates_nor_destroys_money() {
     let mut ledger = exchange();
     let usual = || sale("trades", 1_000);
-    for booking in [
-        Booking { to: side(&[BUYER_LTC], 999), ..usual() },
-        Booking { to: side(&[BUYER_LTC], 1_001), ..usual() },
-        Booking { to: side(&[BUYER_ETH], 1_000), ..usual() },
-        Booking { to: side(&[BUYER_LTC, BUYER_ETH], 1_000), ..usual() },
-        Booking { from: side(&[LTC_ACCOUNT, ETH_ACCOUNT], 1_000), ..usual() },
+    for book_transfer in [
+        BookTransfer { to: side(&[BUYER_LTC], 999), ..usual() },
+        BookTransfer { to: side(&[BUYER_LTC], 1_001), ..usual() },
+        BookTransfer { to: side(&[BUYER_ETH], 1_000), ..usual() },
+        BookTransfer { to: side(&[BUYER_LTC, BUYER_ETH], 1_000), ..usual() },
+        BookTransfer { from: side(&[LTC_ACCOUNT, ETH_ACCOUNT], 1_000), ..usual() },
         // The sum of these would wrap to zero.
-        Booking { from: side(&[], 0), to: side(&[LTC_ACCOUNT, BUYER_LTC], 1 << 127), ..usual() },
+        BookTransfer {
+            from: side(&[], 0),
+            to: side(&[LTC_ACCOUNT, BUYER_LTC], 1 << 127),
+            ..usual()
+        },
     ] {
-        refused(&mut ledger, &booking, ErrorCode::BookingInvalid);
+        refused(&mut ledger, &book_transfer, ErrorCode::BookTransferInvalid);
     }
 }
 
 #[test]
-fn a_booking_names_existing_accounts_once_with_an_amount() {
+fn a_book_transfer_names_existing_accounts_once_with_an_amount() {
     let mut ledger = exchange();
     let unknown = AccountId(Uuid::from_u128(0x2f));
-    let empty = Booking { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
-    for (booking, rule) in [
+    let empty = BookTransfer { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
+    for (book_transfer, rule) in [
         (between("trades", unknown, BUYER_LTC, 1_000), ErrorCode::AccountState),
         (between("trades", LTC_ACCOUNT, unknown, 1_000), ErrorCode::AccountState),
-        (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), ErrorCode::BookingInvalid),
-        (empty, ErrorCode::BookingInvalid),
+        (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), ErrorCode::BookTransferInvalid),
+        (empty, ErrorCode::BookTransferInvalid),
         (sale("trades", 0), ErrorCode::AmountInvalid),
     ] {
-        refused(&mut ledger, &booking, rule);
+        refused(&mut ledger, &book_transfer, rule);
     }
 }
 
 #[test]
-fn a_booking_takes_nothing_that_is_held() {
+fn a_book_transfer_takes_nothing_that_is_held() {
     let mut ledger = exchange();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     refused(&mut ledger, &sale("trades", MONEY - 1_999), ErrorCode::AccountOverdraw);
@@ -242,11 +252,11 @@ fn frozen(scope: FreezeScope) -> TestLedger {
 
 #[test]
 fn a_frozen_client_can_get_money_but_gives_none() {
-    let booking = sale("trades", 1_000);
+    let book_transfer = sale("trades", 1_000);
     for scope in [FreezeScope::Client(CLIENT), FreezeScope::Everything] {
-        refused(&mut frozen(scope), &booking, ErrorCode::Frozen);
+        refused(&mut frozen(scope), &book_transfer, ErrorCode::Frozen);
     }
-    carry_out(&mut frozen(FreezeScope::Client(BUYER)), &booking);
+    carry_out(&mut frozen(FreezeScope::Client(BUYER)), &book_transfer);
 }
 
 #[test]
@@ -276,11 +286,11 @@ fn what_a_client_gets_covers_their_shortfall_first() {
     assert!(ledger.state.owing.is_empty());
 }
 
-/// Opens a booking that two must approve. After the first approval, an officer demands these approvals.
-fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
+/// Opens a book transfer that two must approve. After the first approval, an officer demands these approvals.
+fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.policy = quorum(3, "treasury");
-    governance.policy.bookings = quorum(2, "treasury");
+    governance.policy.book_transfers = quorum(2, "treasury");
     let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
@@ -291,13 +301,13 @@ fn tightened_to(bookings: Vec<Requirement>) -> TestLedger {
     ledger.approve(proposal, &[ANN]);
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
-    policy.bookings = bookings;
+    policy.book_transfers = book_transfers;
     ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
     ledger
 }
 
 #[test]
-fn a_stricter_policy_counts_for_open_bookings() {
+fn a_stricter_policy_counts_for_open_book_transfers() {
     let proposal = id_of(&sale("trades", 1_000));
     let mut ledger = tightened_to(quorum(3, "treasury"));
     for (person, booked) in [(BEN, 0), (CAT, 1_000)] {
@@ -305,28 +315,31 @@ fn a_stricter_policy_counts_for_open_bookings() {
         assert_eq!(total(&ledger, BUYER_LTC), booked);
     }
     let mut ended = tightened_to(Vec::new());
-    ended.refused(ended.answer(proposal, BEN, Answer::Approve), ErrorCode::BookingInvalid);
+    ended.refused(ended.answer(proposal, BEN, Answer::Approve), ErrorCode::BookTransferInvalid);
 }
 
 #[test]
-fn the_reference_of_a_booking_is_used_once() {
+fn the_reference_of_a_book_transfer_is_used_once() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("trades", 1_000));
     refused(&mut ledger, &sale("trades", 2_000), ErrorCode::IdTaken);
-    let next_day = Booking { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
+    let next_day = BookTransfer { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
     carry_out(&mut ledger, &next_day);
     forget(&mut ledger);
     refused(&mut ledger, &sale("trades", 1_000), ErrorCode::IdDate);
 }
 
 #[test]
-fn a_booking_has_the_id_that_follows_from_its_reference() {
+fn a_book_transfer_has_the_id_that_follows_from_its_reference() {
     let mut ledger = exchange();
-    let booking = sale("trades", 1_000);
-    let proposal = id_of(&booking);
-    ledger.refused(governance::propose(&ledger, 1, Subject::Book(booking)), ErrorCode::Reference);
+    let book_transfer = sale("trades", 1_000);
+    let proposal = id_of(&book_transfer);
+    ledger.refused(
+        governance::propose(&ledger, 1, Subject::BookTransfer(book_transfer)),
+        ErrorCode::Reference,
+    );
     let expires_at = ledger.in_an_hour();
-    for subject in [Subject::Book(sale("fees", 1_000)), ProveReserves {}.into()] {
+    for subject in [Subject::BookTransfer(sale("fees", 1_000)), ProveReserves {}.into()] {
         let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
         ledger.refused(command, ErrorCode::Reference);
     }
@@ -334,20 +347,20 @@ fn a_booking_has_the_id_that_follows_from_its_reference() {
 
 /// Each event repeats the reference, so the test takes the longest one.
 #[test]
-fn a_booking_of_1_000_accounts_fits_into_an_entry() {
+fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 1_000);
     let reference = "\u{1f4b6}".repeat(200);
     let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
-    refused(&mut ledger, &too_many, ErrorCode::BookingInvalid);
+    refused(&mut ledger, &too_many, ErrorCode::BookTransferInvalid);
     carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
     let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
     let bytes = RecordedEntry::payload(command, events).unwrap().len();
     // A shortfall, the name of an item and the longest amounts add less than 400 bytes to an event.
-    assert!(bytes + 400 * Booking::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
+    assert!(bytes + 400 * BookTransfer::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
 }
 
-/// `forgery.rs` also changes each value of a booking's entries.
+/// `forgery.rs` also changes each value of a book transfer's entries.
 #[test]
 fn readers_accept_postings_only_with_the_last_approval() {
     let mut ledger = exchange();
@@ -369,7 +382,7 @@ fn readers_accept_postings_only_with_the_last_approval() {
 }
 
 #[test]
-fn approvers_read_each_account_of_a_booking() {
+fn approvers_read_each_account_of_a_book_transfer() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     let text = ledger.statement(proposal, ANN, Answer::Approve);
@@ -391,7 +404,7 @@ Asked by:"#;
 
 /// Above ten accounts, approvers once signed without seeing any.
 #[test]
-fn approvers_read_each_account_of_a_large_booking() {
+fn approvers_read_each_account_of_a_large_book_transfer() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 50);
     let large = open(&mut ledger, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
@@ -471,7 +484,7 @@ fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
 }
 
 #[test]
-fn a_proof_of_reserves_has_the_bookings_before_its_opening() {
+fn a_proof_of_reserves_has_the_book_transfers_before_its_opening() {
     let mut ledger = traded();
     ledger.execute(governance::propose(&ledger, 1, ProveReserves {}.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -514,7 +527,7 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
     ledger.deposit(ETH_WALLET, 4, 10_u128.pow(22));
     tokens::receive(&mut ledger, 9, 10_u128.pow(14));
     let usdc = tokens::usdc();
-    let mut bookings = Vec::new();
+    let mut book_transfers = Vec::new();
     // In each asset, half of the clients have sold a usual amount to the other half.
     for (asset, payer, units) in [
         (LTC, LTC_ACCOUNT, 123_456_789),
@@ -524,12 +537,16 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
         let accounts = open_accounts(&mut ledger, asset, 1_000);
         let (sellers, buyers) = accounts.split_at(500);
         carry_out(&mut ledger, &to_each(&format!("funds-{asset}"), payer, sellers, units));
-        let usual = sale(&format!("trades-{}", bookings.len()), 0);
-        bookings.push(Booking { from: side(sellers, units), to: side(buyers, units), ..usual });
+        let usual = sale(&format!("trades-{}", book_transfers.len()), 0);
+        book_transfers.push(BookTransfer {
+            from: side(sellers, units),
+            to: side(buyers, units),
+            ..usual
+        });
     }
     let start = ledger.history.len();
-    for booking in &bookings {
-        carry_out(&mut ledger, booking);
+    for book_transfer in &book_transfers {
+        carry_out(&mut ledger, book_transfer);
     }
     let day = &ledger.history[start..];
     let bytes = stored_bytes(day);

@@ -1,4 +1,4 @@
-//! Bookings: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
+//! Book transfers: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
 //! chain. The policy says who approves them, and programs can be among those.
 
 use super::{prelude::*, transfer::order_lines};
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// Takes amounts from some accounts, and gives them to others. For each asset, both sides have the same sum.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Booking {
+pub struct BookTransfer {
     /// The order's number in the accounting system. The proposal's id follows from it and from `ordered`.
     pub reference: Label,
     pub ordered: Date,
@@ -24,15 +24,15 @@ pub struct Booking {
 }
 
 fn invalid<T>(reason: String) -> Result<T, Refusal> {
-    ErrorCode::BookingInvalid.refuse(reason)
+    ErrorCode::BookTransferInvalid.refuse(reason)
 }
 
-/// Says which of a booking's many accounts a refusal is about.
+/// Says which of a book transfer's many accounts a refusal is about.
 fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
     move |Refusal { rule, reason }| Refusal::new(rule, format!("account {account}: {reason}"))
 }
 
-/// Adds up one side of a booking by asset.
+/// Adds up one side of a book transfer by asset.
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
     let mut sums = AssetAmounts::new();
     for (&account, &amount) in side {
@@ -46,11 +46,11 @@ fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmount
     Ok(sums)
 }
 
-impl Booking {
-    /// The most accounts of a booking. Their events take 0.4 MB of the log.
+impl BookTransfer {
+    /// The most accounts of a book transfer. Their events take 0.4 MB of the log.
     pub const MAX_ACCOUNTS: usize = 1_000;
-    /// The most accounts of a booking that lists include: bulk approvals, and the projection of proposals. The
-    /// booking's own approval message always shows every account.
+    /// The most accounts of a book transfer that lists include: bulk approvals, and the projection of proposals. The
+    /// book transfer's own approval message always shows every account.
     pub const MAX_LISTED: usize = 10;
 
     /// The number of accounts on both sides.
@@ -72,7 +72,7 @@ impl Booking {
         self.from.iter().filter_map(debit).collect()
     }
 
-    /// Refuses a booking that would create or destroy money.
+    /// Refuses a book transfer that would create or destroy money.
     fn check_sides(&self, state: &State) -> Result<(), Refusal> {
         if !(2..=Self::MAX_ACCOUNTS).contains(&self.accounts()) {
             let count = self.accounts();
@@ -122,8 +122,8 @@ fn take(
     state.freezes.check_client(claim.client)?;
     clients::check_request(state, claim.client, now)?;
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
-    cancellation::check_booking(state, account, amount)?;
-    own_node::check_booking(state, account, amount)?;
+    cancellation::check_book_transfer(state, account, amount)?;
+    own_node::check_book_transfer(state, account, amount)?;
     Ok(events)
 }
 
@@ -136,7 +136,7 @@ fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Deci
     state.decide_account(account, Command::BookTo { account, cause, amount })
 }
 
-/// The sums that the earlier bookings of one entry take from each account, and give to it.
+/// The sums that the earlier book transfers of one entry take from each account, and give to it.
 #[derive(Default)]
 pub(crate) struct BookedSums {
     taken: BTreeMap<AccountId, Amount>,
@@ -145,20 +145,20 @@ pub(crate) struct BookedSums {
 }
 
 impl BookedSums {
-    /// Adds a booking that was decided on the state before the entry. Refuses it, unless it would have the same events
+    /// Adds a book transfer that was decided on the state before the entry. Refuses it, unless it would have the same events
     /// after the earlier ones. It can't spend what they give.
     pub(crate) fn add(
         &mut self,
         state: &State,
         approved: &ApprovedProposal<'_>,
-        booking: &Booking,
+        book_transfer: &BookTransfer,
     ) -> Result<(), Refusal> {
         let ApprovedProposal { id: proposal, maker, now, .. } = *approved;
-        let debits = [self.debits.as_slice(), &booking.debits(state, maker)].concat();
+        let debits = [self.debits.as_slice(), &book_transfer.debits(state, maker)].concat();
         state.policy()?.check_book_velocity(state, &debits, now)?;
-        let cause = Cause::Booking { proposal, reference: booking.reference.clone() };
-        let taken = with_earlier(&self.taken, &booking.from)?;
-        let given = with_earlier(&self.given, &booking.to)?;
+        let cause = Cause::BookTransfer { proposal, reference: book_transfer.reference.clone() };
+        let taken = with_earlier(&self.taken, &book_transfer.from)?;
+        let given = with_earlier(&self.given, &book_transfer.to)?;
         for (&account, &sum) in &taken {
             take(state, account, sum, cause.clone(), now)?;
         }
@@ -167,7 +167,9 @@ impl BookedSums {
             if self.given.contains_key(&account)
                 && !state.active_account(account)?.shortfall.is_zero()
             {
-                return invalid(format!("an earlier booking covers the shortfall of {account}"));
+                return invalid(format!(
+                    "an earlier book transfer covers the shortfall of {account}"
+                ));
             }
             give(state, account, sum, cause.clone())?;
         }
@@ -178,7 +180,7 @@ impl BookedSums {
     }
 }
 
-/// Returns one side of a booking, with the earlier sums of its accounts added.
+/// Returns one side of a book transfer, with the earlier sums of its accounts added.
 fn with_earlier(
     earlier: &BTreeMap<AccountId, Amount>,
     side: &BTreeMap<AccountId, Amount>,
@@ -191,27 +193,30 @@ fn with_earlier(
     side.iter().map(add).collect()
 }
 
-/// Returns who must approve a booking by the policy in force.
-pub(crate) fn booking_quorums(state: &State) -> Result<Quorums, Refusal> {
+/// Returns who must approve a book transfer by the policy in force.
+pub(crate) fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
     let governance = state.governance.in_force()?;
-    if governance.policy.bookings.is_empty() {
-        return invalid("the policy lets nobody approve bookings: add `bookings` to it".to_owned());
+    if governance.policy.book_transfers.is_empty() {
+        return invalid(
+            "the policy lets nobody approve book transfers: add `book-transfers` to it".to_owned(),
+        );
     }
-    Ok(Quorums::resolve(&governance.policy.bookings, &governance.groups()))
+    Ok(Quorums::resolve(&governance.policy.book_transfers, &governance.groups()))
 }
 
-impl ProposalAction for Booking {
+impl ProposalAction for BookTransfer {
     fn quorums(&self, state: &State, _: Quorums) -> Result<Quorums, Refusal> {
-        booking_quorums(state)
+        book_transfer_quorums(state)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        // An officer may have ended all bookings since this one was proposed.
-        booking_quorums(state)?;
+        // An officer may have ended all book transfers since this one was proposed.
+        book_transfer_quorums(state)?;
         self.check_sides(state)?;
         let debits = self.debits(state, approved.maker);
         state.policy()?.check_book_velocity(state, &debits, approved.now)?;
-        let cause = Cause::Booking { proposal: approved.id, reference: self.reference.clone() };
+        let cause =
+            Cause::BookTransfer { proposal: approved.id, reference: self.reference.clone() };
         let taken = self.from.iter().map(|(&account, &amount)| {
             take(state, account, amount, cause.clone(), approved.now).map_err(about(account))
         });

@@ -149,7 +149,7 @@ fn affordable_move(
     }
     let coins = |amount| state.tokens().brief(amount, intent.asset);
     let reason = format!(
-        "granting and revoking can cost {} each. Upkeep allows {} for each and {} in all, its account has {}, \
+        "granting and revoking can cost {} each. The gas station allows {} for each and {} in all, its account has {}, \
          and the wallet has {}, also for the call's own max fee",
         coins(fee),
         coins(limits.max_fee),

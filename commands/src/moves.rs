@@ -46,7 +46,7 @@ mod tiers;
 /// | the successor has no address for what it gets | `DeriveAddress` |
 /// | such funds, but a move costs more than is approved, or nothing is there to pay for it | wait, with an alarm |
 /// | a wallet that was given up, with too little for a move, whose key is active | `RetireKey` |
-/// | too little to pay for a day of upkeep | wait, with an alarm |
+/// | too little for a day's fee budget | wait, with an alarm |
 pub struct Moves {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
@@ -249,7 +249,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     }
     let limits = match MoveLimits::for_wallet(state, wallet, now) {
         Ok(limits) => limits,
-        // Without limits for upkeep in the policy, only payments join UTXOs.
+        // Without a gas station in the policy, only payments join UTXOs.
         Err(_) if from.funds.coins().is_ok() => return Ok(Step::Done),
         Err(refusal) => return Ok(not_allowed(&refusal)),
     };
@@ -313,7 +313,7 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
 /// Waits with an alarm, because the policy doesn't say what moves of this wallet may cost.
 fn not_allowed(refusal: &Refusal) -> Step {
     let reason = format!("clients' deposits stay at their addresses: {}", refusal.reason);
-    let action = "propose a policy that says what the network's upkeep may cost, and who pays";
+    let action = "propose a policy that gives the network a gas station: an account and its limits";
     Step::Wait(Wait::new(reason).alarm(Role::Compliance, action))
 }
 
@@ -332,12 +332,12 @@ fn too_expensive(limits: &MoveLimits) -> Step {
             "wait for lower fees, or propose the rotation again, with a higher max_fee",
         ),
         (None, true) => (
-            format!("of the {total} that a day's upkeep may cost, {left} is left"),
+            format!("of the {total} in a day's fee budget, {left} is left"),
             "wait for the next day (UTC), or propose a policy with a higher per-day",
         ),
         (None, false) => (
             format!("a move costs more than the {max_fee} that the policy allows"),
-            "wait for lower fees, or propose a policy with a higher max fee for upkeep",
+            "wait for lower fees, or propose a policy with a higher max fee for the gas station",
         ),
     };
     Step::Wait(Wait::new(reason).alarm(Role::Initiator, action))
@@ -399,7 +399,7 @@ impl Pending {
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Waits. Raises an alarm if the account that pays the fees, or the address that pays for gas, has less than a day's
-/// upkeep may cost.
+/// fee budget allows.
 fn wait_with_gas_alarm(
     state: &State,
     from: &ActiveWallet,
@@ -424,7 +424,7 @@ fn wait_with_gas_alarm(
     let quantity = |amount| Tokens::default().quantity(amount, native);
     let available = quantity(available);
     let daily_cost = quantity(limits.total);
-    let reason = format!("{payer} has {available}; a day's upkeep may cost {daily_cost}");
+    let reason = format!("{payer} has {available}; a day's fee budget is {daily_cost}");
     let action = "pay more to it, before clients' deposits have to wait";
     Step::Wait(Wait { reason, ..wait }.alarm(Role::Initiator, action))
 }
@@ -511,7 +511,7 @@ fn own_path(network: Network) -> AddressPath {
     change.unwrap_or(AddressPath::OWN)
 }
 
-/// A payment out of the wallet to an address of ours. The account for upkeep pays its fee.
+/// A payment out of the wallet to an address of ours. The gas station's account pays its fee.
 fn own_intent(
     input: &StepInput<'_>,
     limits: &MoveLimits,

@@ -69,7 +69,7 @@ fn policy(rules: usize) -> Policy {
         settled_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
-        upkeep: [].into(),
+        gas_station: [].into(),
         proposal_lifetime_s: WINDOW_S,
         prices: None,
         reserves_every_s: None,

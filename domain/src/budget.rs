@@ -1,5 +1,5 @@
 //! Limits what internal moves may cost, because nobody approves them one by one. Each must be worth
-//! its cost, and a quorum limits the total of each rotation and of each day's upkeep.
+//! its cost, and a quorum limits the total of each rotation and of each day's fee budget.
 
 use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};

@@ -97,8 +97,8 @@ pub struct State {
     pub allowances: BTreeMap<TransferId, Allowance>,
     /// What the sweeps of each rotated wallet were authorised to cost.
     pub budgets: BTreeMap<WalletId, FeeBudget>,
-    /// What upkeep was authorised to cost on each network, on the last day that had any.
-    pub upkeep: BTreeMap<Network, FeeBudget>,
+    /// What the gas station was authorised to spend on each network, on the last day that had any.
+    pub fee_budgets: BTreeMap<Network, FeeBudget>,
     /// Also contains settled deposits, for a week, and until one is in a higher block.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
@@ -661,7 +661,7 @@ impl State {
         let budget = if internal.rotation.is_some() {
             self.budgets.entry(intent.wallet).or_default()
         } else {
-            let budget = self.upkeep.entry(intent.network()).or_default();
+            let budget = self.fee_budgets.entry(intent.network()).or_default();
             *budget = std::mem::take(budget).on(time);
             budget
         };

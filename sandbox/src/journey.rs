@@ -20,8 +20,8 @@ use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     key::{KeyScheme as Kept, Protocol},
     policy::{
-        Approvals, Label, MaxFee, OwnNode, Policy, PolicyRule, Requirement, RuleEffect, Scope,
-        Upkeep, WalletCeiling,
+        Approvals, GasStation, Label, MaxFee, OwnNode, Policy, PolicyRule, Requirement, RuleEffect,
+        Scope, WalletCeiling,
     },
     wallet::Tier,
 };
@@ -322,8 +322,9 @@ impl Desk {
         let (_, _, max_fee) = amounts(payer.network);
         let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = payer.account.parse().expect("an id");
-        let upkeep = Upkeep { account, max_fee: Amount::new(max_fee), per_day, node: None };
-        policy.upkeep.insert(payer.network, upkeep);
+        let gas_station =
+            GasStation { account, max_fee: Amount::new(max_fee), per_day, node: None };
+        policy.gas_station.insert(payer.network, gas_station);
         self.enact(json!(policy));
     }
 
@@ -339,8 +340,8 @@ impl Desk {
         let peers = [peer.parse().expect("a node")].into();
         let node = Some(OwnNode { funding: funding.parse().expect("an address"), peers });
         policy
-            .upkeep
-            .insert(network, Upkeep { account, max_fee: Amount::new(max_fee), per_day, node });
+            .gas_station
+            .insert(network, GasStation { account, max_fee: Amount::new(max_fee), per_day, node });
         let max = Amount::new(LightningNetwork::CAPACITY);
         let colder = cover.wallet.parse().expect("an id");
         let asset = network.native_asset();

@@ -343,16 +343,17 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
         return fee_account.unwrap_or(*account);
     }
     let governance = state.governance.in_force().ok();
-    let upkeep = governance.and_then(|governance| governance.policy.upkeep.get(&asset.network()));
+    let gas_station =
+        governance.and_then(|governance| governance.policy.gas_station.get(&asset.network()));
     let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
     let owner = holding.and_then(|holding| {
         let (_, owner) = holding.address_at(AddressPath::OWN)?;
         owner
     });
     // Only that owner can call contracts, and it pays for its own calls.
-    upkeep
+    gas_station
         .filter(|_| request.call.is_none())
-        .map(|upkeep| upkeep.account)
+        .map(|gas_station| gas_station.account)
         .or(owner)
         .unwrap_or(*account)
 }

@@ -117,7 +117,7 @@ mod tests {
         compare::<policy::Policy>("PolicyDocument");
         compare::<policy::Destination>("AllowedDestination");
         compare::<Token>("AdmittedToken");
-        compare::<policy::Upkeep>("Upkeep");
+        compare::<policy::GasStation>("GasStation");
         compare::<policy::OwnNode>("OwnNode");
         compare::<policy::PriceSource>("PriceSource");
         compare::<policy::Visits>("VisitLimits");

@@ -17,8 +17,8 @@ use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
     call::Function,
     policy::{
-        ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
-        PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Upkeep, Visits,
+        ClientRules, ComplianceRules, Destination, GasStation, KeepYears, Label, ListRules,
+        OwnNode, Policy, PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Visits,
         format_amount, parse_amount,
     },
 };
@@ -45,7 +45,7 @@ struct PolicyText {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tokens: BTreeMap<Asset, TokenText>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    upkeep: BTreeMap<Network, UpkeepText>,
+    gas_station: BTreeMap<Network, GasStationText>,
     prices: Option<PricesText>,
     visits: Option<VisitsText>,
     compliance: Option<ComplianceText>,
@@ -70,7 +70,7 @@ struct TokenText {
 /// Amounts are in whole units of the network's native asset.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-struct UpkeepText {
+struct GasStationText {
     account: AccountId,
     max_fee: String,
     per_day: String,
@@ -213,8 +213,10 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         Ok((network, within(format!("the cancellation fee on {network}"), most)?))
     };
     let cancellation_fees = file.cancellation_fees.into_iter().map(cancellation_fee);
-    let upkeep =
-        file.upkeep.into_iter().map(|(network, text)| Ok((network, upkeep(network, text)?)));
+    let gas_station = file
+        .gas_station
+        .into_iter()
+        .map(|(network, text)| Ok((network, gas_station(network, text)?)));
     let tokens = file.tokens.into_iter().map(|(asset, text)| Ok((asset, token(asset, text)?)));
     let book_transfers =
         file.book_transfers.iter().map(|text| within("`book-transfers`", text.parse()));
@@ -227,7 +229,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         settled_after: file.settled_after,
         cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
         tokens: Tokens(tokens.collect::<Result<_>>()?),
-        upkeep: upkeep.collect::<Result<_>>()?,
+        gas_station: gas_station.collect::<Result<_>>()?,
         proposal_lifetime_s: file.proposals_stay_open.0,
         prices: file.prices.map(|text| PriceSource {
             key: text.key,
@@ -249,12 +251,13 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
     Ok(policy)
 }
 
-fn upkeep(network: Network, text: UpkeepText) -> Result<Upkeep> {
-    let units =
-        |text| within(format!("the upkeep of {network}"), parse_amount(text, network.decimals()));
+fn gas_station(network: Network, text: GasStationText) -> Result<GasStation> {
+    let units = |text| {
+        within(format!("the gas station of {network}"), parse_amount(text, network.decimals()))
+    };
     let max_fee = units(&text.max_fee)?;
     let per_day = units(&text.per_day)?;
-    Ok(Upkeep { account: text.account, max_fee, per_day, node: text.node })
+    Ok(GasStation { account: text.account, max_fee, per_day, node: text.node })
 }
 
 fn token(asset: Asset, text: TokenText) -> Result<Token> {
@@ -276,12 +279,17 @@ pub fn write(policy: &Policy) -> Result<String> {
     };
     let cancellation_fee =
         |(network, most): (&Network, &Amount)| (*network, format_amount(*most, network.decimals()));
-    let upkeep = |(network, upkeep): (&Network, &Upkeep)| {
-        let max_fee = format_amount(upkeep.max_fee, network.decimals());
-        let per_day = format_amount(upkeep.per_day, network.decimals());
+    let gas_station = |(network, gas_station): (&Network, &GasStation)| {
+        let max_fee = format_amount(gas_station.max_fee, network.decimals());
+        let per_day = format_amount(gas_station.per_day, network.decimals());
         (
             *network,
-            UpkeepText { account: upkeep.account, max_fee, per_day, node: upkeep.node.clone() },
+            GasStationText {
+                account: gas_station.account,
+                max_fee,
+                per_day,
+                node: gas_station.node.clone(),
+            },
         )
     };
     let token = |(asset, token): (&Asset, &Token)| {
@@ -298,7 +306,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         settled_after: policy.settled_after.clone(),
         cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),
         tokens: policy.tokens.0.iter().map(token).collect(),
-        upkeep: policy.upkeep.iter().map(upkeep).collect(),
+        gas_station: policy.gas_station.iter().map(gas_station).collect(),
         prices: policy.prices.as_ref().map(|source| PricesText {
             key: source.key.clone(),
             currency: source.currency.clone(),

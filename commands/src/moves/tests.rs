@@ -10,7 +10,7 @@ use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
     governance::{GovernanceEvent, Initialized},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
-    policy::{Upkeep, WalletCeiling},
+    policy::{GasStation, WalletCeiling},
     transfer::{AttemptAuthorised, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
@@ -89,8 +89,8 @@ fn running_low() -> State {
     let account = AccountId(Uuid::from_u128(8));
     let max_fee = Amount::new(1_000);
     policy
-        .upkeep
-        .insert(NETWORK, Upkeep { account, max_fee, per_day: Amount::new(10_000), node: None });
+        .gas_station
+        .insert(NETWORK, GasStation { account, max_fee, per_day: Amount::new(10_000), node: None });
     let log = LogId(Uuid::from_u128(9));
     let governance = governance_for(log, Vec::new(), policy).into();
     let initialized = Initialized { governance, signatures: Vec::new() };

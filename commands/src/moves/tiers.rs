@@ -75,7 +75,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         (Ok(None), _) => return Ok(None),
         (Err(refusal), _) | (_, Err(refusal)) => {
             let reason = format!("the wallet's ceiling has no effect: {}", refusal.reason);
-            let action = "propose a policy that names a colder wallet, and who pays for upkeep";
+            let action = "propose a policy that names a colder wallet and a gas station";
             return Ok(Some(Step::Wait(Wait::new(reason).alarm(Role::Compliance, action))));
         }
     };

@@ -204,7 +204,7 @@ impl Transfers {
             PlanError::Lapsed => return Err(StepError::Failed(plan_error.to_string())),
             PlanError::TooLarge(reason) => {
                 let action = "cancel it and pay in several smaller transfers, or name the network under \
-                              `upkeep` in the policy, so that small UTXOs are joined";
+                              `gas-station` in the policy, so that small UTXOs are joined";
                 (reason, Role::Initiator, action)
             }
             PlanError::WouldFail(reason) if request.allows().is_some() => {

@@ -50,7 +50,7 @@ pub struct RequestTransaction {
     #[schema(value_type = Option<String>, example = "10000")]
     pub max_fee: Option<Amount>,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
-    /// names under `upkeep`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
+    /// names under `gas-station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub fee_account: Option<AccountId>,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.

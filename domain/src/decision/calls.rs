@@ -3,7 +3,7 @@
 //!
 //! The grant is signed before the call or the revocation gets a higher account nonce. So the chain takes it first.
 
-use super::moves::{MoveLimits, upkeep};
+use super::moves::{MoveLimits, gas_station};
 use crate::{
     AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
@@ -18,7 +18,7 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     call.check(intent)?;
     check_caller(state, intent)?;
     if intent.allowance_token(&governance.policy.tokens).is_some() {
-        upkeep(state, intent.network).map_err(|Refusal { reason, .. }| {
+        gas_station(state, intent.network).map_err(|Refusal { reason, .. }| {
             Refusal::new(
                 ErrorCode::CallInvalid,
                 format!("{reason}, which must pay for the allowance"),

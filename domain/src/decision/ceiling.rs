@@ -6,7 +6,7 @@
 use super::{DecisionResult, moves, proposal::NewProposal, request};
 use crate::{
     Asset, ErrorCode, Intent, Refusal, State, Timestamp, WalletId,
-    policy::{Upkeep, WalletCeiling},
+    policy::{GasStation, WalletCeiling},
     transfer::MoveRequested,
     wallet::DerivedAddress,
 };
@@ -113,7 +113,7 @@ pub(super) fn refill(
     if !holding.addresses.get(&intent.destination).is_some_and(is_own) {
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
-    let Upkeep { account, max_fee, .. } = *moves::upkeep(state, intent.network())?;
+    let GasStation { account, max_fee, .. } = *moves::gas_station(state, intent.network())?;
     if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
         return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }

@@ -9,7 +9,7 @@ use crate::{
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_move_cost,
-    policy::Upkeep,
+    policy::GasStation,
     transfer::{self, ConfirmedPayment, InternalTransfer, MoveRequested, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
@@ -25,7 +25,7 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
 /// What the moves of a wallet may cost now, who pays, and where they go.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MoveLimits {
-    /// The proposal that gave the wallet up. `None` if the policy's upkeep allows its moves.
+    /// The proposal that gave the wallet up. `None` if the policy's gas station allows its moves.
     pub rotation: Option<ProposalId>,
     /// The wallet that collects everything: the successor, or the same wallet.
     pub to: WalletId,
@@ -54,8 +54,8 @@ impl MoveLimits {
                 budget: state.budgets.get(&id).cloned().unwrap_or_default(),
             });
         }
-        let Upkeep { account, max_fee, per_day, .. } = *upkeep(state, holding.network)?;
-        let budget = state.upkeep.get(&holding.network).cloned().unwrap_or_default();
+        let GasStation { account, max_fee, per_day, .. } = *gas_station(state, holding.network)?;
+        let budget = state.fee_budgets.get(&holding.network).cloned().unwrap_or_default();
         Ok(Self {
             rotation: None,
             to: id,
@@ -67,10 +67,10 @@ impl MoveLimits {
     }
 }
 
-pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal> {
-    let upkeep = state.policy()?.upkeep.get(&network);
-    upkeep.ok_or_else(|| {
-        let reason = format!("the policy has no upkeep for {network}");
+pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation, Refusal> {
+    let gas_station = state.policy()?.gas_station.get(&network);
+    gas_station.ok_or_else(|| {
+        let reason = format!("the policy has no gas station for {network}");
         Refusal::new(ErrorCode::InternalMove, reason)
     })
 }
@@ -127,9 +127,10 @@ pub(super) fn check_budget(
         let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
         (limits.budget, limits.total)
     } else {
-        // A move that began before its wallet was given up still counts as upkeep.
-        let budget = state.upkeep.get(&intent.network()).cloned().unwrap_or_default();
-        let total = upkeep(state, intent.network()).map_or(Amount::ZERO, |upkeep| upkeep.per_day);
+        // A move that began before its wallet was given up still counts toward the gas station's fee budget.
+        let budget = state.fee_budgets.get(&intent.network()).cloned().unwrap_or_default();
+        let total = gas_station(state, intent.network())
+            .map_or(Amount::ZERO, |gas_station| gas_station.per_day);
         (budget.on(now), total)
     };
     budget.check_cancellation(intent.transfer, total)
@@ -296,13 +297,13 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     if intent.network().has_own_node() {
         own_node::check_peer(state, intent)?;
     }
-    let upkeep = upkeep(state, intent.network())?;
-    if upkeep.account == intent.account && intent.max_fee <= upkeep.max_fee {
+    let gas_station = gas_station(state, intent.network())?;
+    if gas_station.account == intent.account && intent.max_fee <= gas_station.max_fee {
         return Ok(());
     }
     refuse(format!(
         "the policy in force lets account {} pay at most {} for a move",
-        upkeep.account, upkeep.max_fee
+        gas_station.account, gas_station.max_fee
     ))
 }
 

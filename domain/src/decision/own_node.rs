@@ -7,7 +7,7 @@ use crate::{
     AccountId, Address, AddressPath, Amount, DepositId, ErrorCode, Intent, Network, Refusal, State,
     WalletId,
     deposit::DepositSeen,
-    policy::{OwnNode, Upkeep},
+    policy::{GasStation, OwnNode},
     transfer::{ConfirmedPayment, MoveRequested, Transfer},
     wallet::{ActiveWallet, OutPoint},
 };
@@ -15,12 +15,12 @@ use crate::{
 /// Leaves only the wallet's ceiling as a limit.
 const UNLIMITED: Amount = Amount::MAX;
 
-/// The policy's upkeep of a network, and what it says about the institution's node there.
-fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Refusal> {
-    let upkeep = state.policy()?.upkeep.get(&network);
-    let node = upkeep.and_then(|upkeep| Some((upkeep, upkeep.node.as_ref()?)));
+/// The policy's gas station of a network, and what it says about the institution's node there.
+fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode), Refusal> {
+    let gas_station = state.policy()?.gas_station.get(&network);
+    let node = gas_station.and_then(|gas_station| Some((gas_station, gas_station.node.as_ref()?)));
     node.ok_or_else(|| {
-        let reason = format!("the policy names no node under `upkeep` of {network}");
+        let reason = format!("the policy names no node under `gas-station` of {network}");
         Refusal::new(ErrorCode::OwnNode, reason)
     })
 }
@@ -29,8 +29,8 @@ fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Re
 /// has.
 pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     let network = state.active_wallet(id)?.network;
-    let (upkeep, _) = node_rules(state, network)?;
-    let own = state.active_account(upkeep.account)?.available();
+    let (gas_station, _) = node_rules(state, network)?;
+    let own = state.active_account(gas_station.account)?.available();
     room_up_to(state, id, own)
 }
 
@@ -85,7 +85,7 @@ pub(super) fn check_owner(
     network: Network,
     owner: Option<AccountId>,
 ) -> Result<(), Refusal> {
-    let (Upkeep { account, .. }, _) = node_rules(state, network)?;
+    let (GasStation { account, .. }, _) = node_rules(state, network)?;
     if owner == Some(*account) {
         return Ok(());
     }
@@ -137,9 +137,9 @@ fn check_inflow(
     if !network.has_own_node() {
         return Ok(());
     }
-    let (upkeep, _) = node_rules(state, network)?;
+    let (gas_station, _) = node_rules(state, network)?;
     // The institution's own deposits need no cover, so only the ceiling limits them.
-    let room = if upkeep.account == account {
+    let room = if gas_station.account == account {
         room_up_to(state, wallet, UNLIMITED)
     } else {
         node_room(state, wallet)
@@ -156,24 +156,25 @@ fn check_inflow(
 /// Checks a payment that brings funds to a node of ours, or takes the money that covers one.
 pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let policy = state.policy()?;
-    let networks_with_node = policy.upkeep.iter().filter(|(network, upkeep)| {
-        upkeep.node.is_some() && network.native_asset() == intent.asset
+    let networks_with_node = policy.gas_station.iter().filter(|(network, gas_station)| {
+        gas_station.node.is_some() && network.native_asset() == intent.asset
     });
-    for (network, upkeep) in networks_with_node {
-        let is_refill = upkeep.node.as_ref().is_some_and(|node| node.funding == intent.destination);
+    for (network, gas_station) in networks_with_node {
+        let is_refill =
+            gas_station.node.as_ref().is_some_and(|node| node.funding == intent.destination);
         if is_refill && intent.network != *network {
             let room = room_for_refill(state, *network, &intent.destination)?;
-            if intent.account != upkeep.account || intent.amount > room {
+            if intent.account != gas_station.account || intent.amount > room {
                 return ErrorCode::OwnNode.refuse(format!(
                     "the node may get {room} more, and only from the institution's account {}",
-                    upkeep.account
+                    gas_station.account
                 ));
             }
-        } else if intent.account == upkeep.account && intent.network != *network {
+        } else if intent.account == gas_station.account && intent.network != *network {
             // A payment by the node itself isn't checked here, because it takes as much from the
             // node.
             let outgoing = intent.set_aside()?.get(&intent.asset).copied().unwrap_or_default();
-            check_covered(state, *network, upkeep.account, outgoing)?;
+            check_covered(state, *network, gas_station.account, outgoing)?;
         }
     }
     Ok(())
@@ -185,9 +186,9 @@ pub(crate) fn check_book_transfer(
     account: AccountId,
     amount: Amount,
 ) -> Result<(), Refusal> {
-    let upkeeps = state.policy()?.upkeep.iter();
-    let mut covered =
-        upkeeps.filter(|(_, upkeep)| upkeep.node.is_some() && upkeep.account == account);
+    let gas_stations = state.policy()?.gas_station.iter();
+    let mut covered = gas_stations
+        .filter(|(_, gas_station)| gas_station.node.is_some() && gas_station.account == account);
     covered.try_for_each(|(network, _)| check_covered(state, *network, account, amount))
 }
 
@@ -250,7 +251,8 @@ pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> 
         return Ok(());
     }
     let peer = &intent.destination;
-    let reason = format!("the policy names no peer {peer} under `upkeep` of {}", intent.network);
+    let reason =
+        format!("the policy names no peer {peer} under `gas-station` of {}", intent.network);
     ErrorCode::OwnNode.refuse(reason)
 }
 

@@ -230,13 +230,16 @@ fn check_fee_account(
         return ErrorCode::FeeAccount
             .refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
-    let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fee_account);
-    if claim.client == client || is_upkeep {
+    let is_gas_station = policy
+        .gas_station
+        .get(&network)
+        .is_some_and(|gas_station| gas_station.account == fee_account);
+    if claim.client == client || is_gas_station {
         return Ok(());
     }
     ErrorCode::FeeAccount.refuse(format!(
         "account {fee_account} belongs to another client: use one of the same client, or the one \
-         that the policy names for the upkeep of {network}"
+         that the policy names as the gas station of {network}"
     ))
 }
 

@@ -26,7 +26,7 @@ fn policy(version: u32) -> Policy {
         settled_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
-        upkeep: [].into(),
+        gas_station: [].into(),
         proposal_lifetime_s: 60,
         prices: None,
         reserves_every_s: None,

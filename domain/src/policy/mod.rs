@@ -83,7 +83,7 @@ pub struct Policy {
     pub tokens: Tokens,
     /// Who pays for internal moves, and how much.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub upkeep: BTreeMap<Network, Upkeep>,
+    pub gas_station: BTreeMap<Network, GasStation>,
     /// The longest time that a proposal may stay open.
     pub proposal_lifetime_s: u64,
     /// `None` if no rule looks at values.
@@ -102,7 +102,7 @@ pub struct Policy {
 /// Who pays for moves inside a wallet, which nobody approves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Upkeep {
+pub struct GasStation {
     /// The institution's own account in the network's native coins. It can also pay the fees for
     /// any client's tokens.
     pub account: AccountId,

@@ -87,7 +87,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
             settled_after: [].into(),
             cancellation_fees: [].into(),
             tokens: Tokens::default(),
-            upkeep: [].into(),
+            gas_station: [].into(),
             proposal_lifetime_s: 60,
             prices: None,
             reserves_every_s: None,

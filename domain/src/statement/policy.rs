@@ -6,8 +6,8 @@ use crate::{
     AccountId, Digest, Network, Token, Tokens,
     account::Account,
     policy::{
-        ClientRules, ComplianceRules, Destination, KeepYears, ListRules, OwnNode, Policy,
-        PolicyRule, PriceSource, Scope, ScreeningOutcome, TravelRules, Upkeep, VelocityLimit,
+        ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules, OwnNode,
+        Policy, PolicyRule, PriceSource, Scope, ScreeningOutcome, TravelRules, VelocityLimit,
         Visits,
     },
 };
@@ -116,7 +116,7 @@ impl PolicyParts {
             settled_after,
             cancellation_fees,
             tokens,
-            upkeep,
+            gas_station,
             proposal_lifetime_s,
             prices,
             reserves_every_s,
@@ -149,7 +149,7 @@ impl PolicyParts {
             facts.add(phrase!("a cancellation on {}", network), cost, max);
         }
         facts.add_tokens(tokens);
-        facts.add_upkeep(accounts, tokens, upkeep);
+        facts.add_gas_station(accounts, tokens, gas_station);
         facts.add_duration("proposals stay open", "at most", *proposal_lifetime_s);
         if let Some(every_s) = reserves_every_s {
             facts.add_duration("reserves are proven", "every", *every_s);
@@ -257,13 +257,13 @@ impl PolicyParts {
     }
 
     /// Adds what the server may do without approval, and what the institution's own node may.
-    fn add_upkeep(
+    fn add_gas_station(
         &mut self,
         accounts: &Accounts,
         tokens: &Tokens,
-        upkeep: &BTreeMap<Network, Upkeep>,
+        gas_station: &BTreeMap<Network, GasStation>,
     ) {
-        for (network, Upkeep { account, max_fee, per_day, node }) in upkeep {
+        for (network, GasStation { account, max_fee, per_day, node }) in gas_station {
             let claim = accounts.get(account).and_then(|account| account.active().ok());
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
@@ -274,7 +274,7 @@ impl PolicyParts {
                 amount(*max_fee),
                 amount(*per_day)
             );
-            self.add(phrase!("upkeep of {}", network), sentence, &(account, max_fee, per_day));
+            self.add(phrase!("gas station of {}", network), sentence, &(account, max_fee, per_day));
             if let Some(OwnNode { funding, peers }) = node {
                 let peers = Phrase::join(", ", peers);
                 let sentence =

@@ -79,7 +79,7 @@ pub fn policy() -> Policy {
         settled_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
-        upkeep: [].into(),
+        gas_station: [].into(),
         proposal_lifetime_s: 86_400,
         prices: None,
         reserves_every_s: None,

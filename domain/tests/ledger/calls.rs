@@ -37,7 +37,7 @@ fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
     Destination { network: ETH.network(), address: address(at), label: label(name), calls }
 }
 
-/// The client has 1 000 tokens, of which it may pay 600 a day, and pays for upkeep.
+/// The client has 1 000 tokens, of which it may pay 600 a day, and is the gas station.
 fn admitting() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     tokens::admit(&mut ledger, "treasury");
@@ -47,9 +47,9 @@ fn admitting() -> TestLedger {
         policy.destinations.push(contract("router", ROUTER, &[SWAP, "claim()"]));
         let max = VelocityLimit::Amount { asset: usdc(), units: Amount::new(600) };
         policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per: LimitPer::Client, max }));
-        let upkeep = policy.upkeep.get_mut(&ETH.network()).unwrap();
-        upkeep.account = ETH_ACCOUNT;
-        upkeep.per_day = Amount::new(10_000);
+        let gas_station = policy.gas_station.get_mut(&ETH.network()).unwrap();
+        gas_station.account = ETH_ACCOUNT;
+        gas_station.per_day = Amount::new(10_000);
     });
     ledger.wait(3_600);
     ledger

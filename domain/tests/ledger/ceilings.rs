@@ -21,7 +21,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     governance::{Enrolment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
-    policy::{Cleared, PolicyRule, RuleEffect, Scope, Upkeep, WalletCeiling},
+    policy::{Cleared, GasStation, PolicyRule, RuleEffect, Scope, WalletCeiling},
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
@@ -68,9 +68,10 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
         }
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(5_000);
-        policy
-            .upkeep
-            .insert(LTC.network(), Upkeep { account: LTC_ACCOUNT, max_fee, per_day, node: None });
+        policy.gas_station.insert(
+            LTC.network(),
+            GasStation { account: LTC_ACCOUNT, max_fee, per_day, node: None },
+        );
     });
     ledger
 }

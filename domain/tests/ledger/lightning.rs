@@ -25,8 +25,8 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
-        Approvals, Destination, LimitPer, MaxFee, OwnNode, PolicyRule, RuleEffect, Scope, Upkeep,
-        Velocity, VelocityLimit, WalletCeiling,
+        Approvals, Destination, GasStation, LimitPer, MaxFee, OwnNode, PolicyRule, RuleEffect,
+        Scope, Velocity, VelocityLimit, WalletCeiling,
     },
     proposal::{CreditDifference, Subject},
     reconciliation::{DifferenceFound, DifferenceKind},
@@ -159,8 +159,8 @@ fn rule_the_node(ledger: &mut TestLedger) {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
         policy
-            .upkeep
-            .insert(LIGHTNING, Upkeep { account: HOUSE, max_fee, per_day, node: Some(node) });
+            .gas_station
+            .insert(LIGHTNING, GasStation { account: HOUSE, max_fee, per_day, node: Some(node) });
     });
 }
 
@@ -567,8 +567,8 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
     authorise(&mut ledger, 2);
     ledger.authorised(2, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
-        let upkeep = policy.upkeep.get_mut(&LIGHTNING).unwrap();
-        upkeep.node.as_mut().unwrap().peers.clear();
+        let gas_station = policy.gas_station.get_mut(&LIGHTNING).unwrap();
+        gas_station.node.as_mut().unwrap().peers.clear();
     });
     assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::OwnNode, "dropped since");
 }

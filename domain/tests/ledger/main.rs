@@ -27,6 +27,7 @@ mod custody;
 mod facts;
 mod forgery;
 mod forgetting;
+mod gas_station;
 mod golden;
 mod golden_logs;
 mod governance;
@@ -60,7 +61,6 @@ mod tiers;
 mod together;
 mod tokens;
 mod travel;
-mod upkeep;
 mod visits;
 mod waiting;
 

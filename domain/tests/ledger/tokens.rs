@@ -17,7 +17,7 @@ use strongroom_domain::{
     account::LedgerAccount,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
-    policy::{Approvals, Policy, PolicyRule, Scope, Upkeep},
+    policy::{Approvals, GasStation, Policy, PolicyRule, Scope},
     proposal::RaiseMaxFee,
     reconciliation::{DifferenceFound, DifferenceKind},
     statement::Answer,
@@ -56,7 +56,9 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
         policy.tokens.0.insert(usdc(), token);
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
-        policy.upkeep.insert(ETH.network(), Upkeep { account: GAS, max_fee, per_day, node: None });
+        policy
+            .gas_station
+            .insert(ETH.network(), GasStation { account: GAS, max_fee, per_day, node: None });
         policy.rules.push(PolicyRule {
             id: label("two-agree-usdc"),
             scope: Scope { assets: [usdc()].into(), ..Scope::default() },
@@ -281,7 +283,7 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
     let change = |policy: &mut Policy| {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(10_000);
-        policy.upkeep.insert(network, Upkeep { account, max_fee, per_day, node: None });
+        policy.gas_station.insert(network, GasStation { account, max_fee, per_day, node: None });
     };
     ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
     let text = ledger.statement(proposal, ANN, Answer::Approve);

@@ -39,8 +39,8 @@ use crate::{
     names::{compare_names, rules},
     people,
     private::{GENERAL, Kind, Person, Record},
+    retention::left_at,
     travel::{Holder, Message, PayeeRequest, Task},
-    upkeep::left_at,
 };
 
 /// The longest time that a request waits for the log: for a new client, and again for the client's admission.

@@ -15,8 +15,8 @@ use strongroom_domain::{
     governance::{Enrolment, PeopleChange, Person, Role, ServiceAccount},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
-        Allowlist, Approvals, Cleared, Delay, Destination, LimitPer, Policy, PolicyRule,
-        Requirement, RuleEffect, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
+        Allowlist, Approvals, Cleared, Delay, Destination, GasStation, LimitPer, Policy,
+        PolicyRule, Requirement, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
     },
     proposal::Subject,
     protocol::{SessionPurpose, SignerResponse},
@@ -221,7 +221,7 @@ impl Cast {
         std::iter::once(self.layout.network.native_asset()).chain(tokens).collect()
     }
 
-    /// The budget of upkeep, which also pays for allowances.
+    /// The budget of the gas station, which also pays for allowances.
     fn moves_per_day(&self) -> u128 {
         if self.has_calls() { 500_000 } else { 70_000 }
     }
@@ -249,13 +249,13 @@ impl Cast {
             });
         }
         policy.confirmations.insert(network, 3);
-        let upkeep = Upkeep {
+        let gas_station = GasStation {
             account: ACCOUNTS[2],
             max_fee: Amount::new(MOVE_MAX_FEE),
             per_day: Amount::new(self.moves_per_day()),
             node: None,
         };
-        policy.upkeep.insert(network, upkeep);
+        policy.gas_station.insert(network, gas_station);
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
         // The governance configuration can't name observers, so only the second policy demands them.
         if self.has(Safeguard::Observers) && version > 1 {

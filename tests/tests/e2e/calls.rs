@@ -232,15 +232,15 @@ impl Contracts {
         // The gas for allowances leaves the fund's wallet, but the bank's account.
         let moves =
             self.desk.security_officer().get("/transactions?state=confirmed&limit=100").ok();
-        let upkeep: u128 = moves["items"]
+        let gas_station: u128 = moves["items"]
             .as_array()
             .unwrap()
             .iter()
             .filter(|transfer| transfer["allows"].is_string())
             .map(|transfer| units(transfer, "fee"))
             .sum();
-        self.await_available(fund, "eth", self.on_chain(fund, "eth") + upkeep);
-        self.await_available(bank, "eth", self.on_chain(bank, "eth") - upkeep);
+        self.await_available(fund, "eth", self.on_chain(fund, "eth") + gas_station);
+        self.await_available(bank, "eth", self.on_chain(bank, "eth") - gas_station);
     }
 
     fn assert_refused(&self, request: &Value, rule: &str, words: &str) {

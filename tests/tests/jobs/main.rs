@@ -17,6 +17,7 @@
 
 mod cluster;
 mod faults;
+mod gas_station;
 mod http;
 mod keys;
 mod nodes;
@@ -24,7 +25,6 @@ mod records;
 mod reserves;
 mod signers;
 mod transfers;
-mod upkeep;
 mod visits;
 
 use faults::{FAULTS, Fault, Faults, FaultyLog};
@@ -63,7 +63,7 @@ jobs! {
     transfers_that_were_signed_twice_are_found_by_what_they_spend: transfers::SignedTwice,
     nonces_that_others_have_used_raise_an_alarm: transfers::LostNonce,
     rotated_wallets_are_emptied_once: transfers::Sweep,
-    tokens_get_gas_and_are_collected_once: upkeep::Collection,
+    tokens_get_gas_and_are_collected_once: gas_station::Collection,
     wallets_sign_for_their_reserves_once: reserves::ProofOfReserves,
 }
 
@@ -231,7 +231,7 @@ async fn complete<S: Scenario>(fault: Option<(usize, Fault)>) -> usize {
 /// One run is enough, because `tokens_get_gas_and_are_collected_once` makes the same calls.
 #[test]
 fn tokens_that_an_issuer_has_frozen_hold_up_no_others() {
-    simulate(complete::<upkeep::Frozen>(None));
+    simulate(complete::<gas_station::Frozen>(None));
 }
 
 /// A database that hangs must not make the worker hang: it waits like this after each step that timed out.

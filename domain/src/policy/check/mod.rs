@@ -2,8 +2,8 @@
 //! because that changes without the policy.
 
 use super::{
-    Destination, EffectKind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold,
-    Upkeep, Visits,
+    Destination, EffectKind, GasStation, Policy, PolicyRule, PriceSource, Requirement, Scope,
+    Threshold, Visits,
     rules::{check_requirements, is_quorum},
 };
 use crate::{Asset, ErrorCode, Network, Refusal, Token, statement};
@@ -169,19 +169,17 @@ impl Policy {
             );
         }
         self.check_tokens()?;
-        if self
-            .upkeep
-            .values()
-            .any(|upkeep| upkeep.max_fee.is_zero() || upkeep.max_fee > upkeep.per_day)
-        {
-            return invalid("upkeep: max_fee must be at least 1, and at most per_day");
+        if self.gas_station.values().any(|gas_station| {
+            gas_station.max_fee.is_zero() || gas_station.max_fee > gas_station.per_day
+        }) {
+            return invalid("gas-station: max-fee must be at least 1, and at most per-day");
         }
-        let is_elsewhere = |(network, upkeep): (&Network, &Upkeep)| {
-            upkeep.node.is_some() && !network.has_own_node()
+        let is_elsewhere = |(network, gas_station): (&Network, &GasStation)| {
+            gas_station.node.is_some() && !network.has_own_node()
         };
-        if self.upkeep.iter().any(is_elsewhere) {
+        if self.gas_station.iter().any(is_elsewhere) {
             return invalid(
-                "upkeep: wallets on this network are with no node of the institution's own",
+                "gas-station: wallets on this network are with no node of the institution's own",
             );
         }
         if !(60..=MAX_WAIT_S).contains(&self.proposal_lifetime_s) {

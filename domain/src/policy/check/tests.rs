@@ -163,14 +163,14 @@ fn everybody_can_be_paid_only_within_a_limit_over_time() {
 }
 
 #[test]
-fn an_officer_can_lower_what_upkeep_may_cost_and_not_raise_it() {
+fn an_officer_can_lower_what_the_gas_station_may_spend_and_not_raise_it() {
     let with = |account: u128, max_fee: u128, per_day: u128| {
         let max_fee = Amount::new(max_fee);
         let per_day = Amount::new(per_day);
         let mut policy = sound();
-        policy.upkeep = [(
+        policy.gas_station = [(
             ETH.network(),
-            Upkeep { account: AccountId(id(account)), max_fee, per_day, node: None },
+            GasStation { account: AccountId(id(account)), max_fee, per_day, node: None },
         )]
         .into();
         policy
@@ -197,7 +197,8 @@ fn an_officer_can_only_drop_peers_of_our_node() {
         let peers = peers.iter().map(|peer| address(peer)).collect();
         let node = Some(OwnNode { funding: address(funding), peers });
         let mut policy = sound();
-        policy.upkeep = [(Network::LIGHTNING, Upkeep { account, max_fee, per_day, node })].into();
+        policy.gas_station =
+            [(Network::LIGHTNING, GasStation { account, max_fee, per_day, node })].into();
         policy
     };
     let old = with("bc1qours", &["02aa", "02bb"]);

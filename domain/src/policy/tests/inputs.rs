@@ -95,7 +95,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
         settled_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
-        upkeep: [].into(),
+        gas_station: [].into(),
         proposal_lifetime_s: 7 * DAY,
         prices: Some(PriceSource {
             key: Bytes(vec![7; 32]),

@@ -2,7 +2,7 @@
 //! force at once. If in doubt, it counts as looser.
 
 use super::{
-    Destination, EffectKind, Policy, PolicyRule, RuleEffect, RuleKind, Upkeep,
+    Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
     rules::{asks_more, is_quorum},
 };
 use crate::{Amount, Asset, ErrorCode, Network, Refusal, Token};
@@ -60,7 +60,7 @@ impl Policy {
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
         }
-        self.upkeep_tightens(old)?;
+        self.gas_station_tightens(old)?;
         if !self.book_transfers.is_empty() && !asks_more(&self.book_transfers, &old.book_transfers)
         {
             return looser("book transfers are new, or need fewer approvals");
@@ -157,20 +157,21 @@ impl Policy {
         }
     }
 
-    fn upkeep_tightens(&self, old: &Self) -> Result<(), Refusal> {
-        let costs_more = |(network, now): (&Network, &Upkeep)| {
-            old.upkeep.get(network).is_none_or(|was| {
+    fn gas_station_tightens(&self, old: &Self) -> Result<(), Refusal> {
+        let costs_more = |(network, now): (&Network, &GasStation)| {
+            old.gas_station.get(network).is_none_or(|was| {
                 now.account != was.account || now.max_fee > was.max_fee || now.per_day > was.per_day
             })
         };
-        if self.upkeep.iter().any(costs_more) {
-            return looser("another account pays for upkeep, or it may cost more");
+        if self.gas_station.iter().any(costs_more) {
+            return looser("the gas station has another account, or may spend more");
         }
         // While the policy names a node, the institution's account must cover it. Without the node, that account could
         // pay more.
         let is_other_node = |network: &Network| {
-            let node =
-                |policy: &Self| policy.upkeep.get(network).and_then(|upkeep| upkeep.node.clone());
+            let node = |policy: &Self| {
+                policy.gas_station.get(network).and_then(|gas_station| gas_station.node.clone())
+            };
             match (node(self), node(old)) {
                 (None, None) => false,
                 (Some(now), Some(was)) => {
@@ -179,7 +180,7 @@ impl Policy {
                 (Some(_), None) | (None, Some(_)) => true,
             }
         };
-        if self.upkeep.keys().chain(old.upkeep.keys()).any(is_other_node) {
+        if self.gas_station.keys().chain(old.gas_station.keys()).any(is_other_node) {
             return looser("our own node has another address or new peers, or isn't named");
         }
         Ok(())

@@ -208,7 +208,7 @@ impl PaymentNarrator<'_> {
             Some(proposal) => format!(
                 "The wallet was given up. Proposal {proposal} approved all moves out of it."
             ),
-            None => "The policy lets upkeep pay for it, on the day of this entry.".into(),
+            None => "The policy lets the gas station pay for it, on the day of this entry.".into(),
         });
         lines.extend(internal.utxos.iter().map(|coin| format!("- it spends UTXO {coin}")));
         lines.join("\n")

@@ -22,8 +22,8 @@ use crate::{
     NameIndex,
     names::compare_names,
     private::{DirectiveSignature, Kind, OfficerDirective, Person, Record, Store, open_tables},
+    retention::{backup_was_tested, kept_until, left_at, request_erasure},
     server::Config,
-    upkeep::{backup_was_tested, kept_until, left_at, request_erasure},
 };
 
 #[derive(Subcommand)]

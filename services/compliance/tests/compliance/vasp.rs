@@ -30,7 +30,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
-    ComplianceStore, CustodyClient, NameIndex, PersonalDataJob, UpkeepProgress,
+    ComplianceStore, CustodyClient, NameIndex, PersonalDataJob, RetentionProgress,
     journal::AccessLogEntry,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
@@ -402,11 +402,11 @@ impl VaspServers {
     pub(crate) async fn erase_what_is_due(&self) {
         self.catch_up().await;
         let custody = self.custody.clone();
-        let upkeep = PersonalDataJob { custody, desk: self.desk().clone() };
-        let tasks = upkeep.items();
+        let retention = PersonalDataJob { custody, desk: self.desk().clone() };
+        let tasks = retention.items();
         let task = tasks.iter().find(|task| task.to_string() == "retention").unwrap();
-        let mut progress = UpkeepProgress::default();
-        while upkeep.step(task, &mut progress).await.unwrap() == Next::Continue {}
+        let mut progress = RetentionProgress::default();
+        while retention.step(task, &mut progress).await.unwrap() == Next::Continue {}
     }
 
     /// Two compliance officers clear what waits for them.

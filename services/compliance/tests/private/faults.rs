@@ -54,7 +54,7 @@ impl Tables for Failing {
 }
 
 /// Erases a subject, and changes the keys.
-fn upkeep(store: &Store) -> Result<(), StoreError> {
+fn run_retention(store: &Store) -> Result<(), StoreError> {
     store.erase(subject(ERASED), Purpose::Identity, day(1))?;
     renew(store, day(8))
 }
@@ -76,10 +76,10 @@ fn a_power_failure_neither_loses_data_nor_undoes_an_erasure() {
             let left = Arc::new(AtomicI64::new(step));
             let failing = Failing { tables: tables(home.path()), left: Arc::clone(&left), is_lost };
             let store = Store::open(Box::new(failing), Arc::new(token.clone()), Vec::new(), day(0));
-            let done = upkeep(&store);
+            let done = run_retention(&store);
             drop(store);
             let store = open(home.path(), &token, Vec::new());
-            upkeep(&store).unwrap();
+            run_retention(&store).unwrap();
             for n in 1..=SUBJECTS {
                 let expected = if n == ERASED { vec![] } else { vec![format!("Person {n}")] };
                 assert_eq!(names(&store, n, Purpose::Identity), expected, "step {step}");

@@ -5,7 +5,7 @@ use strongroom_chains::ethereum::write_call;
 use strongroom_domain::call::Call;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::policy::{Allowlist, Delay, Destination, Policy, Upkeep};
+use strongroom_domain::policy::{Allowlist, Delay, Destination, GasStation, Policy};
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::MoveRequested;
 use strongroom_domain::{
@@ -92,8 +92,8 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
         let max_fee = Amount::new(ETHER / 1_000);
         let per_day = Amount::new(ETHER);
         policy
-            .upkeep
-            .insert(NETWORK, Upkeep { account: wallet.account, max_fee, per_day, node: None });
+            .gas_station
+            .insert(NETWORK, GasStation { account: wallet.account, max_fee, per_day, node: None });
         let address = strange_address(NETWORK);
         let calls = vec![DEPOSIT.parse().unwrap()];
         policy.destinations.push(Destination {

@@ -14,7 +14,7 @@ use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
-    Destination, LimitPer, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect, Scope, Upkeep,
+    Destination, GasStation, LimitPer, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect, Scope,
     Velocity, VelocityLimit, WalletCeiling,
 };
 use strongroom_domain::transfer::{InternalTransfer, Lapsed, MoveRequested};
@@ -145,8 +145,9 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     }
     let per_day = Amount::new(10 * MAX_FEE.units());
     let own = OwnNode { funding: funding.clone(), peers: [id(PEER)].into() };
-    let upkeep = Upkeep { account: vault.account, max_fee: MAX_FEE, per_day, node: Some(own) };
-    policy.upkeep.insert(NETWORK, upkeep);
+    let gas_station =
+        GasStation { account: vault.account, max_fee: MAX_FEE, per_day, node: Some(own) };
+    policy.gas_station.insert(NETWORK, gas_station);
 }
 
 /// A deposit at the node's own address. `byte` is each byte of its txid, in hex.

@@ -84,6 +84,6 @@ mod sweeps;
 // The builders of malicious transactions.
 mod transactions;
 // Internal moves beyond their rules.
-mod upkeep;
+mod gas_station;
 // Forked and rolled back logs, and too few cosignatures.
 mod witnesses;

@@ -132,13 +132,13 @@ pub(super) const GROUPS: &[Group] = &[
         "sweep-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
         "sweep-that-has-change" => Stops(InternalMove), "the same, and the command says that it is change, too";
     },
-    group! { "upkeep", "Moves within a wallet that nobody approves":
-        "upkeep-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";
-        "upkeep-above-the-max-fee" => Stops(InternalMove), "that may cost more than the policy allows";
-        "upkeep-above-a-days-budget" => Stops(Budget), "above what a day's moves may cost together";
-        "upkeep-with-gas-for-no-deposit" => Stops(InternalMove), "of gas, one more than deposits were credited";
-        "upkeep-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";
-        "upkeep-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
+    group! { "gas-station", "Moves within a wallet that nobody approves":
+        "gas-station-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";
+        "gas-station-above-the-max-fee" => Stops(InternalMove), "that may cost more than the policy allows";
+        "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's moves may cost together";
+        "gas-station-with-gas-for-no-deposit" => Stops(InternalMove), "of gas, one more than deposits were credited";
+        "gas-station-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";
+        "gas-station-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
     },
     group! { "lightning", "What the log says of the institution's Lightning node":
         "lightning-channel-with-unapproved-peer" => Stops(OwnNode), "a channel with a peer that the policy does not name";

@@ -95,7 +95,7 @@ pub(crate) fn left_at(state: &State, client: ClientId) -> Option<Timestamp> {
 
 /// The last item that a task looked at, after which it goes on. After an error it begins again.
 #[derive(Default)]
-pub struct UpkeepProgress {
+pub struct RetentionProgress {
     /// The row of a subject's keys.
     row: String,
     /// A client, and when they left.
@@ -344,7 +344,7 @@ impl Job for PersonalDataJob {
     /// A token or Vault may have hundreds of old keys.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Task;
-    type Scratch = UpkeepProgress;
+    type Scratch = RetentionProgress;
 
     fn items(&self) -> Vec<Task> {
         vec![Task::Keys, Task::Retention, Task::Requests, Task::Journal]
@@ -354,7 +354,7 @@ impl Job for PersonalDataJob {
         Vec::new()
     }
 
-    async fn step(&self, task: &Task, progress: &mut UpkeepProgress) -> Result<Next, StepError> {
+    async fn step(&self, task: &Task, progress: &mut RetentionProgress) -> Result<Next, StepError> {
         match task {
             Task::Keys => self.keys(&mut progress.row).await,
             Task::Retention => self.retention(&mut progress.client).await,

@@ -5,7 +5,7 @@
 
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::policy::Upkeep;
+use strongroom_domain::policy::GasStation;
 use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
 use strongroom_domain::wallet::AddressDerived;
 use strongroom_domain::{
@@ -49,8 +49,8 @@ fn start() -> (Cluster, TestWallet, DepositId) {
         let max_fee = Amount::new(MAX_FEE);
         let per_day = Amount::new(3 * MAX_FEE);
         policy
-            .upkeep
-            .insert(NETWORK, Upkeep { account: wallet.account, max_fee, per_day, node: None });
+            .gas_station
+            .insert(NETWORK, GasStation { account: wallet.account, max_fee, per_day, node: None });
     });
     let deposit = receive(&mut cluster.ledger, &wallet);
     (cluster, wallet, deposit)
@@ -118,25 +118,25 @@ fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) ->
 #[test]
 fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
     let (mut cluster, wallet, deposit) = start();
-    stops(&mut cluster, "upkeep-to-a-strangers-address", |_| {
+    stops(&mut cluster, "gas-station-to-a-strangers-address", |_| {
         requested(&wallet, CLIENT, strange_address(NETWORK))
     });
-    stops(&mut cluster, "upkeep-above-the-max-fee", |_| {
+    stops(&mut cluster, "gas-station-above-the-max-fee", |_| {
         let mut dear = collected(&wallet);
         dear.intent.max_fee = Amount::new(MAX_FEE + 1);
         dear
     });
-    stops(&mut cluster, "upkeep-above-a-days-budget", |ledger| {
+    stops(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
         for _ in 0..3 {
             ledger.run(Command::RequestMove(collected(&wallet)));
         }
         collected(&wallet)
     });
-    stops(&mut cluster, "upkeep-dated-to-another-day", |ledger| {
+    stops(&mut cluster, "gas-station-dated-to-another-day", |ledger| {
         ledger.wait(86_400);
         collected(&wallet)
     });
-    stops(&mut cluster, "upkeep-with-gas-for-no-deposit", |ledger| {
+    stops(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
         let to = wallet.address(CLIENT);
         let first = gas(&wallet, to.clone(), TransferId::for_gas(deposit, ledger.now));
         ledger.run(Command::RequestMove(first));
@@ -169,7 +169,7 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let pays = Intent { destination: strange, ..honest.intent.clone() };
     let transfer = authorised(&mut cluster, &wallet, honest, 0, &pays);
     let reply = cluster.reader(0).commit(transfer, 1);
-    answers("upkeep-whose-bytes-pay-a-stranger", &reply);
+    answers("gas-station-whose-bytes-pay-a-stranger", &reply);
     cluster.goes_on();
 
     let honest = collected(&wallet);

@@ -12,7 +12,7 @@ use strongroom_commands::worker::Worker;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::policy::Upkeep;
+use strongroom_domain::policy::GasStation;
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{AccountId, Address, AddressPath, Amount, Asset, Token, WalletId};
 
@@ -38,7 +38,7 @@ async fn admit(bus: &Bus, account: AccountId) {
         policy.tokens.0.insert(token(), usdc);
         let max_fee = Amount::new(2_000_000);
         let per_day = Amount::new(10_000_000);
-        policy.upkeep.insert(ETHEREUM, Upkeep { account, max_fee, per_day, node: None });
+        policy.gas_station.insert(ETHEREUM, GasStation { account, max_fee, per_day, node: None });
     })
     .await;
 }

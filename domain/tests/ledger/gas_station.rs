@@ -18,7 +18,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     observation::ChainFact,
-    policy::Upkeep,
+    policy::GasStation,
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
@@ -302,7 +302,7 @@ fn a_false_reorganisation_does_not_renew_the_budget() {
     ledger.wait(86_400);
     ledger.execute(cancel).unwrap();
     // The cancellation counts on its own day.
-    assert_eq!(ledger.state.upkeep[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
+    assert_eq!(ledger.state.fee_budgets[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
     ledger.authorised(1, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
-        policy.upkeep.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
+        policy.gas_station.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
     });
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
 }
@@ -402,7 +402,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
-        policy.upkeep.insert(network, Upkeep { account, max_fee, per_day, node: None });
+        policy.gas_station.insert(network, GasStation { account, max_fee, per_day, node: None });
     });
     let mut to_client = joined.clone();
     to_client.intent.destination = ltc_address();

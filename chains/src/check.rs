@@ -137,7 +137,7 @@ impl<'a> TransferContext<'a> {
             return Ok(());
         }
         if request.is_batch() {
-            return check_payouts(request, &decoded.payments);
+            return check_withdrawals(request, &decoded.payments);
         }
         let intent = &request.intent;
         let to = intent.destination.clone();
@@ -186,10 +186,13 @@ impl<'a> TransferContext<'a> {
 
 /// Checks that these are the payments of a batch's members, in any order. Two members with the same address and amount
 /// need two outputs.
-fn check_payouts(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Refusal> {
+fn check_withdrawals(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Refusal> {
     let asset = batch.intent.asset;
-    let mut approved: Vec<_> =
-        batch.payouts().iter().map(|payout| (asset, &payout.destination, payout.amount)).collect();
+    let mut approved: Vec<_> = batch
+        .withdrawals()
+        .iter()
+        .map(|withdrawal| (asset, &withdrawal.destination, withdrawal.amount))
+        .collect();
     let mut paid: Vec<_> =
         payments.iter().map(|paid| (paid.asset, &paid.to, paid.amount)).collect();
     approved.sort_unstable();

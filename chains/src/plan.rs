@@ -143,7 +143,8 @@ impl Payer {
         let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.active()?;
-        let accounts = request.payouts().iter().map(|payout| payout.account).chain([account]);
+        let accounts =
+            request.withdrawals().iter().map(|withdrawal| withdrawal.account).chain([account]);
         let spend_next =
             accounts.flat_map(|account| state.cancellations.spent_next(account, wallet)).collect();
         let funds = holding.funds.for_transfer(request, &spend_next)?;

@@ -30,7 +30,7 @@ pub struct Approve {
     /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
     #[arg(long)]
     pub yes: bool,
-    /// For programs: approve the payouts and book transfers that your accounting system has ordered, until the command is
+    /// For programs: approve the withdrawals and book transfers that your accounting system has ordered, until the command is
     /// stopped.
     #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
     pub follow: bool,

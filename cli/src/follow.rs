@@ -1,4 +1,4 @@
-//! `strongroom approve --follow`: a program that approves the payouts and book transfers that the institution's accounting
+//! `strongroom approve --follow`: a program that approves the withdrawals and book transfers that the institution's accounting
 //! system has ordered. It compares the order with the entry of the log that opened the proposal.
 //!
 //! The program needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
@@ -296,7 +296,7 @@ impl AccountingSystem {
         Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url })
     }
 
-    /// Returns the body with which the accounting system has requested a payout or a book transfer. Errors don't contain the
+    /// Returns the body with which the accounting system has requested a withdrawal or a book transfer. Errors don't contain the
     /// URL, because it may be secret.
     async fn order(&self, reference: &Label) -> Result<Vec<u8>> {
         let mut url = self.url.clone();
@@ -327,7 +327,7 @@ fn reference_of(subject: &Subject) -> Option<&Label> {
 /// out `expires_in_s`, because the server can request an order as late as it wants anyway.
 fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Option<&'static str>> {
     if let Subject::Transfer(transfer) = subject {
-        return Ok(payout_difference(&transfer.intent, &serde_json::from_slice(order)?));
+        return Ok(withdrawal_difference(&transfer.intent, &serde_json::from_slice(order)?));
     }
     let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
     let Subject::BookTransfer(book_transfer) = subject else { return Ok(Some("subject")) };
@@ -343,7 +343,7 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
     ]))
 }
 
-fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
+fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
     let RequestTransaction {
         reference,
         ordered,
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn each_field_of_a_payout_is_compared() {
+    fn each_field_of_a_withdrawal_is_compared() {
         let order = order_with("expires_in_s", json!(60));
         let intent = honest(&order, order.asset.network());
         for (field, same, other) in [
@@ -486,15 +486,15 @@ mod tests {
             ("max_fee", json!("100"), json!("101")),
             ("fee_account", json!(ID), json!(OTHER_ID)),
         ] {
-            assert_eq!(payout_difference(&intent, &order_with(field, same)), None, "{field}");
-            assert_eq!(payout_difference(&intent, &order_with(field, other)), Some(field));
+            assert_eq!(withdrawal_difference(&intent, &order_with(field, same)), None, "{field}");
+            assert_eq!(withdrawal_difference(&intent, &order_with(field, other)), Some(field));
         }
     }
 
     fn call_difference(proposed: &Value, ordered: &Value) -> Option<&'static str> {
         let order = order_with("call", ordered.clone());
         let call = serde_json::from_value(proposed.clone()).unwrap();
-        payout_difference(&Intent { call, ..honest(&order, order.asset.network()) }, &order)
+        withdrawal_difference(&Intent { call, ..honest(&order, order.asset.network()) }, &order)
     }
 
     #[test]
@@ -530,19 +530,19 @@ mod tests {
         let order = order_with("amount", json!("3"));
         let mut intent = honest(&order, order.asset.network());
         intent.amount = Amount::new(3_000_000_000_000_000_000);
-        assert_eq!(payout_difference(&intent, &order), Some("amount"));
+        assert_eq!(withdrawal_difference(&intent, &order), Some("amount"));
     }
 
     #[test]
     fn another_invoice_of_the_same_node_is_another_destination() {
         let order = order_with("destination", json!(INVOICE));
         let mut intent = honest(&order, Network::LIGHTNING);
-        assert_eq!(payout_difference(&intent, &order), None);
+        assert_eq!(withdrawal_difference(&intent, &order), None);
         intent.request.as_mut().unwrap().id = "07".repeat(32);
-        assert_eq!(payout_difference(&intent, &order), Some("destination"));
+        assert_eq!(withdrawal_difference(&intent, &order), Some("destination"));
         // Without an invoice, this would open a channel to the node.
         intent.request = None;
-        assert_eq!(payout_difference(&intent, &order), Some("destination"));
+        assert_eq!(withdrawal_difference(&intent, &order), Some("destination"));
     }
 
     #[test]

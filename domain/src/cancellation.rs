@@ -123,11 +123,14 @@ fn outcomes_of_batch(
 ) -> BTreeMap<AccountId, AccountOutcome> {
     let mut accounts = BTreeMap::<AccountId, AccountOutcome>::new();
     let add = |sum: &mut Amount, amount| *sum = sum.saturating_add(amount);
-    for payout in batch.payouts() {
-        let outcome = accounts.entry(payout.account).or_default();
-        add(if is_cancelled { &mut outcome.returned } else { &mut outcome.paid }, payout.amount);
+    for withdrawal in batch.withdrawals() {
+        let outcome = accounts.entry(withdrawal.account).or_default();
+        add(
+            if is_cancelled { &mut outcome.returned } else { &mut outcome.paid },
+            withdrawal.amount,
+        );
         if was_paid {
-            add(&mut outcome.undone, payout.amount);
+            add(&mut outcome.undone, withdrawal.amount);
         }
     }
     accounts

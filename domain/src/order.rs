@@ -1,4 +1,4 @@
-//! Orders of the institution's accounting system: payouts and book transfers that have a reference. The id of an order's
+//! Orders of the institution's accounting system: withdrawals and book transfers that have a reference. The id of an order's
 //! transfer or proposal follows from its reference and its day. Readers of the log refuse an id that was used, so an
 //! order takes effect only once, however often the server requests it.
 

@@ -50,7 +50,7 @@ pub fn check(
     let request = &authorised.attempts().request;
     Ok(CheckedAttempt {
         transfer: authorised.intent().transfer,
-        members: request.payouts().iter().map(|payout| payout.transfer).collect(),
+        members: request.withdrawals().iter().map(|withdrawal| withdrawal.transfer).collect(),
         attempt: attempt.attempt,
         network: authorised.intent().network(),
         signers: attempt.signers.clone(),

@@ -13,7 +13,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Intent, Network, Refusal,
-    transfer::BatchPayout,
+    transfer::BatchWithdrawal,
     wallet::{OutPoint, Utxo},
 };
 
@@ -67,16 +67,19 @@ pub fn build<K: Into<SpendCondition>>(
 /// Like [`build`], with an output for each member of a batch.
 pub fn build_batch<K: Into<SpendCondition>>(
     chain: &'static Chain,
-    payouts: &[BatchPayout],
+    withdrawals: &[BatchWithdrawal],
     plan: &CoinSelection,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
-    let pay = |payout: &BatchPayout| {
-        output(payout.amount, Destination::parse(chain, payout.destination.as_str())?.script())
+    let pay = |withdrawal: &BatchWithdrawal| {
+        output(
+            withdrawal.amount,
+            Destination::parse(chain, withdrawal.destination.as_str())?.script(),
+        )
     };
     let give_back = |amount| output(amount, lock(&key_of, change)?.destination(chain)?.script());
-    let outputs = payouts.iter().map(pay).chain(plan.change.map(give_back));
+    let outputs = withdrawals.iter().map(pay).chain(plan.change.map(give_back));
     let unsigned = build_with(chain, &plan.inputs, outputs.collect::<Result<_, _>>()?, &key_of)?;
     if unsigned.fee()? == plan.fee { Ok(unsigned) } else { Err(BuildError::Unbalanced) }
 }

@@ -91,7 +91,7 @@ impl Planner for Bitcoin {
         let selected = select_utxos(payer, request, input_weight, quote)?;
         let key_of = key_of(chain, &payer.key);
         let unsigned = if request.is_batch() {
-            build_batch(chain, request.payouts(), &selected, CHANGE, key_of)
+            build_batch(chain, request.withdrawals(), &selected, CHANGE, key_of)
         } else {
             build(chain, &request.intent, &selected, CHANGE, key_of)
         };
@@ -168,7 +168,7 @@ pub(super) fn select_utxos(
 ) -> Result<CoinSelection, PlanError> {
     let intent = &request.intent;
     let chain = Chain::for_network(intent.network())?;
-    let payees = request.payouts().iter().map(|payout| &payout.destination);
+    let payees = request.withdrawals().iter().map(|withdrawal| &withdrawal.destination);
     let payees = payees.chain((!request.is_batch()).then_some(&intent.destination));
     let destinations: Result<Vec<_>, _> =
         payees.map(|payee| Destination::parse(chain, payee.as_str())).collect();

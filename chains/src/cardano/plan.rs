@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
-    transfer::{BatchPayout, TransferRequest},
+    transfer::{BatchWithdrawal, TransferRequest},
     wallet::{Tier, Utxo},
 };
 
@@ -199,12 +199,13 @@ impl<'a> Builder<'a> {
     /// What a transfer pays. The tokens in `moved_coins` go to the same place.
     fn pays(&self, request: &TransferRequest, moved_coins: &[Utxo]) -> Result<Pays, PlanError> {
         if request.is_batch() {
-            let output = |payout: &BatchPayout| {
-                let to = address::parse(self.network, payout.destination.as_str()).map_err(bad)?;
-                let coins = u64::try_from(payout.amount.units()).map_err(|_| too_much())?;
+            let output = |withdrawal: &BatchWithdrawal| {
+                let to =
+                    address::parse(self.network, withdrawal.destination.as_str()).map_err(bad)?;
+                let coins = u64::try_from(withdrawal.amount.units()).map_err(|_| too_much())?;
                 Ok::<_, TransactionError>(Output { to, coins, tokens: Bundle::new() })
             };
-            let outputs = request.payouts().iter().map(output).collect::<Result<_, _>>()?;
+            let outputs = request.withdrawals().iter().map(output).collect::<Result<_, _>>()?;
             return Ok(Pays { outputs, subtract_fee: false, coins_with_token: 0 });
         }
         let intent = &request.intent;

@@ -31,7 +31,7 @@ use strongroom_domain::{
     Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, InternalTransfer,
+        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, InternalTransfer,
         MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
@@ -1135,12 +1135,12 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
     withdrawal.reserve(&coins, NONCE);
     let formed = |amounts: &[u64]| {
         let destination = stranger(network);
-        let payout = |units: &u64| {
+        let member = |units: &u64| {
             let destination = destination.clone();
-            BatchPayout { transfer: id(), account: id(), destination, amount: sats(*units) }
+            BatchWithdrawal { transfer: id(), account: id(), destination, amount: sats(*units) }
         };
         let intent = Intent { amount: sats(amounts.iter().sum()), ..withdrawal.intent.clone() };
-        BatchFormed { intent, payouts: amounts.iter().map(payout).collect() }
+        BatchFormed { intent, withdrawals: amounts.iter().map(member).collect() }
     };
     let payer = Payer {
         key: withdrawal.key.clone(),

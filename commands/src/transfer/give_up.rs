@@ -97,8 +97,9 @@ impl Transfers {
         let refusal = self.bus.read(|state| {
             // A freeze that even stops a cancellation covers all members, so none of them would gain anything.
             check_request_frozen(state, request, Some(ReturnPurpose::Cancellation)).ok()?;
-            let mut payouts = request.payouts().iter();
-            payouts.find_map(|payout| check_member(state, payout.transfer, now, now).err())
+            let mut withdrawals = request.withdrawals().iter();
+            withdrawals
+                .find_map(|withdrawal| check_member(state, withdrawal.transfer, now, now).err())
         });
         let Some(refusal) = refusal else { return Ok(None) };
         let answers = self.ask_to_abstain(id, attempts).await?;

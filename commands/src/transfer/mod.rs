@@ -286,7 +286,7 @@ impl Transfers {
         if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {
             return None;
         }
-        let members = request.payouts().iter().map(|payout| payout.transfer);
+        let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);
         let now = self.bus.now();
         let reason = self.bus.read(|state| {
             let waiting =

@@ -366,9 +366,9 @@ impl Transfers {
         }
         let now = self.bus.now();
         self.bus.read(|state| {
-            let payouts = attempts.request.payouts().iter();
-            let members =
-                payouts.filter_map(|payout| state.transfers.get(&payout.transfer)?.request());
+            let withdrawals = attempts.request.withdrawals().iter();
+            let members = withdrawals
+                .filter_map(|withdrawal| state.transfers.get(&withdrawal.transfer)?.request());
             members.chain([&attempts.request]).all(|request| {
                 let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
                 let answers = proposal.and_then(|proposal| proposal.answers());

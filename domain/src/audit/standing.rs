@@ -156,8 +156,8 @@ pub(super) fn authorised(
         }
         // Nobody approves a batch. Each member must pass as if it were paid alone.
         Some(ReturnPurpose::Child { .. }) | None if request.is_batch() => {
-            for payout in request.payouts() {
-                members.push(check_member(state, payout.transfer, now, valid_at)?);
+            for withdrawal in request.withdrawals() {
+                members.push(check_member(state, withdrawal.transfer, now, valid_at)?);
             }
         }
         Some(ReturnPurpose::Child { .. }) | None => {

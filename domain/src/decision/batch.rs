@@ -12,8 +12,8 @@ use crate::{
     key::KeyScheme,
     order,
     transfer::{
-        self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout,
-        BatchRole, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorised,
+        self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchRole,
+        BatchWithdrawal, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorised,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
     wallet::{self, OutPoint, Tier, UtxosReserved},
@@ -79,14 +79,14 @@ pub fn form_batch(
         request.map(|request| &request.intent).map_err(|refusal| refusal.for_member(*member))
     };
     let intents = members.iter().map(load).collect::<Result<Vec<_>, _>>()?;
-    let payout = |intent: &&Intent| BatchPayout {
+    let withdrawal = |intent: &&Intent| BatchWithdrawal {
         transfer: intent.transfer,
         account: intent.account,
         destination: intent.destination.clone(),
         amount: intent.amount,
     };
-    let payouts = intents.iter().map(payout).collect();
-    Ok(BatchFormed { intent: intent_of(state, id, &intents)?, payouts })
+    let withdrawals = intents.iter().map(withdrawal).collect();
+    Ok(BatchFormed { intent: intent_of(state, id, &intents)?, withdrawals })
 }
 
 /// Returns the intent of a batch, as [`BatchFormed::intent`] describes it.
@@ -138,7 +138,7 @@ pub(super) fn authorise(
     // A forgotten id, or that of an order, must not be used again.
     state.closed.check_transfer(id, now)?;
     order::check_transfer_id(intent)?;
-    let members = members_of(state, &formed.payouts)?;
+    let members = members_of(state, &formed.withdrawals)?;
     let join = |member: &&TransferRequest| {
         payment::check_released(member, member.delay_s, now)?;
         cancellation::check_coins(state, member, &outpoints)?;
@@ -158,13 +158,14 @@ pub(super) fn authorise(
 /// Returns the requests of members, also of confirmed ones.
 fn members_of<'a>(
     state: &'a State,
-    payouts: &[BatchPayout],
+    withdrawals: &[BatchWithdrawal],
 ) -> Result<Vec<&'a TransferRequest>, Refusal> {
-    let request = |payout: &BatchPayout| match state.transfer(payout.transfer).watched() {
+    let request = |withdrawal: &BatchWithdrawal| match state.transfer(withdrawal.transfer).watched()
+    {
         Some(attempts) => Ok(&attempts.request),
-        None => state.request(payout.transfer),
+        None => state.request(withdrawal.transfer),
     };
-    payouts.iter().map(request).collect()
+    withdrawals.iter().map(request).collect()
 }
 
 /// Adds to the events of any command what follows from them for batches and their members. Refuses a command that would
@@ -207,7 +208,7 @@ fn raise_max_fee(
 
 /// Returns what an event of a batch means for its members.
 fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
-    let members = members_of(state, batch.request.payouts())?;
+    let members = members_of(state, batch.request.withdrawals())?;
     // No signature exists or ever will, so the members are approved transfers again. But those that a quorum has
     // abandoned fail with their batch, or else a server could still have them paid.
     if let TransferEvent::Failed(failed) = event

@@ -66,8 +66,8 @@ pub fn check_request(
     if returns == Some(ReturnPurpose::Cancellation) {
         return Ok(());
     }
-    request.payouts().iter().try_for_each(|payout| {
-        let member = state.request(payout.transfer)?;
-        check(state, &member.intent).map_err(|refusal| refusal.for_member(payout.transfer))
+    request.withdrawals().iter().try_for_each(|withdrawal| {
+        let member = state.request(withdrawal.transfer)?;
+        check(state, &member.intent).map_err(|refusal| refusal.for_member(withdrawal.transfer))
     })
 }

@@ -15,7 +15,7 @@ pub enum BatchRole {
     #[default]
     Alone,
     /// The transfer is a batch that makes these payments.
-    Batch(Vec<BatchPayout>),
+    Batch(Vec<BatchWithdrawal>),
     /// Only this batch can pay or end the transfer.
     Member(TransferId),
     /// Nobody signed its batch. It joins no other one, because it may be the reason.
@@ -25,7 +25,7 @@ pub enum BatchRole {
 /// The payment of a batch's member, in native coins.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct BatchPayout {
+pub struct BatchWithdrawal {
     pub transfer: TransferId,
     pub account: AccountId,
     pub destination: Address,
@@ -40,8 +40,8 @@ impl BatchRole {
 
 impl From<&BatchFormed> for TransferRequest {
     fn from(formed: &BatchFormed) -> Self {
-        let BatchFormed { intent, payouts } = formed.clone();
-        Self { batch_role: BatchRole::Batch(payouts), ..Self::without_maker(intent) }
+        let BatchFormed { intent, withdrawals } = formed.clone();
+        Self { batch_role: BatchRole::Batch(withdrawals), ..Self::without_maker(intent) }
     }
 }
 
@@ -51,8 +51,8 @@ impl TransferRequest {
     }
 
     /// The payments of a batch. Empty for other transfers.
-    pub fn payouts(&self) -> &[BatchPayout] {
-        if let BatchRole::Batch(payouts) = &self.batch_role { payouts } else { &[] }
+    pub fn withdrawals(&self) -> &[BatchWithdrawal] {
+        if let BatchRole::Batch(withdrawals) = &self.batch_role { withdrawals } else { &[] }
     }
 }
 

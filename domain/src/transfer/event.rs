@@ -1,6 +1,6 @@
 //! The events of a transfer.
 
-use super::{BatchPayout, InternalTransfer};
+use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
     Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, PersonId, ProposalId, SignerId, Timestamp,
     TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
@@ -42,7 +42,7 @@ events! {
         /// The amount and the max fee are the sums of the members'. The accounts are the nil UUID, and the
         /// destination is the wallet's change address.
         pub intent: Intent,
-        pub payouts: Vec<BatchPayout>,
+        pub withdrawals: Vec<BatchWithdrawal>,
     }
 
     /// A batch pays the transfer. From now on it gets copies of the batch's events, in which fees are its share,

@@ -16,7 +16,7 @@ mod request;
 
 pub use attempts::{Attempts, SignedAttempt};
 pub(crate) use batch::fee_shares;
-pub use batch::{BatchPayout, BatchRole, MAX_MEMBERS};
+pub use batch::{BatchRole, BatchWithdrawal, MAX_MEMBERS};
 pub use command::Command;
 pub use confirmed::ConfirmedPayment;
 pub use event::*;

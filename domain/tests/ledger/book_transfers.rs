@@ -556,13 +556,13 @@ fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
 
 /// Its transaction has only 8 bytes, and its policy asks neither compliance nor observers.
 #[test]
-fn log_bytes_of_a_payout_to_a_new_address() {
+fn log_bytes_of_a_withdrawal_to_a_new_address() {
     let mut ledger = orders::paying_anybody();
     let start = ledger.history.len();
-    let payout = orders::to_new_address(&ledger, 4_711);
-    pay(&mut ledger, payout);
+    let withdrawal = orders::to_new_address(&ledger, 4_711);
+    pay(&mut ledger, withdrawal);
     let entries = &ledger.history[start..];
     let bytes = stored_bytes(entries);
-    println!("a payout to a new address: {bytes} bytes in {} entries", entries.len());
+    println!("a withdrawal to a new address: {bytes} bytes in {} entries", entries.len());
     assert!(bytes < 20_000, "{bytes} bytes");
 }

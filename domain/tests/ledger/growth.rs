@@ -102,20 +102,20 @@ fn readers_keep_little_of_what_a_server_can_write_alone() {
 
 /// Approvers must be told whether an address was ever paid, so 8 bytes of its hash stay. In JSON they take 21.
 #[test]
-fn a_few_bytes_stay_of_a_payout_to_a_new_address() {
+fn a_few_bytes_stay_of_a_withdrawal_to_a_new_address() {
     let mut ledger = orders::paying_anybody();
-    // A payout every 12 hours. After 100 days, the sums for limits over time are complete.
+    // A withdrawal every 12 hours. After 100 days, the sums for limits over time are complete.
     let mut sizes = Vec::new();
     for n in 1..=1_000 {
         ledger.wait(43_200);
-        let payout = orders::to_new_address(&ledger, n);
-        pay(&mut ledger, payout);
+        let withdrawal = orders::to_new_address(&ledger, n);
+        pay(&mut ledger, withdrawal);
         if n == 200 || n == 1_000 {
             sizes.push(serde_json::to_vec(&ledger.state).unwrap().len());
         }
     }
     let each = (sizes[1] - sizes[0]) / 800;
-    assert!(each <= 32, "{each} bytes stay of each payout");
+    assert!(each <= 32, "{each} bytes stay of each withdrawal");
 }
 
 #[test]

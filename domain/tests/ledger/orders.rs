@@ -1,4 +1,4 @@
-//! Payouts that the accounting system orders. Each has a reference that takes effect only once, and can go to anybody
+//! Withdrawals that the accounting system orders. Each has a reference that takes effect only once, and can go to anybody
 //! within a limit over time. `stuck.rs` shows that a payment which expires can't use such a limit again.
 
 use crate::{
@@ -36,8 +36,8 @@ fn order(ledger: &TestLedger) -> Intent {
 /// Today's order `n`, for 1 000 of the client's ether, to an address that no other order has.
 pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
     let destination = address(&format!("0x{n:040x}"));
-    let payout = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
-    with_reference(payout, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
+    let withdrawal = Intent { destination, ..intent(1, ETH_WALLET, 1_000) };
+    with_reference(withdrawal, &format!("payout-{n}"), Date::from_timestamp(ledger.now))
 }
 
 /// The request whose proposal is [`transfer_proposal`] `n`.
@@ -91,8 +91,8 @@ pub(crate) fn paying_anybody() -> TestLedger {
 /// The same institution, which has paid order 1.
 pub(crate) fn paid_to_new_address() -> TestLedger {
     let mut ledger = paying_anybody();
-    let payout = to_new_address(&ledger, 1);
-    pay(&mut ledger, payout);
+    let withdrawal = to_new_address(&ledger, 1);
+    pay(&mut ledger, withdrawal);
     ledger
 }
 
@@ -100,8 +100,8 @@ pub(crate) fn paid_to_new_address() -> TestLedger {
 #[test]
 fn approvers_read_the_reference_and_the_id_that_follows() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    let text = statement_about(&mut ledger, 1, payout);
+    let withdrawal = order(&ledger);
+    let text = statement_about(&mut ledger, 1, withdrawal);
     let lines = "\nReference:    \"payout-1\"\nOrdered on:   2026-11-22\n\
                  Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
     assert!(text.contains(lines), "{text}");
@@ -110,45 +110,45 @@ fn approvers_read_the_reference_and_the_id_that_follows() {
 #[test]
 fn a_reference_is_used_once() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    assert_eq!(outcome(&mut ledger, 1, payout.clone()), "awaiting-approval");
-    let other_amount = Intent { amount: Amount::new(2_000), ..payout.clone() };
+    let withdrawal = order(&ledger);
+    assert_eq!(outcome(&mut ledger, 1, withdrawal.clone()), "awaiting-approval");
+    let other_amount = Intent { amount: Amount::new(2_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
         .unwrap();
-    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_request_that_the_policy_refuses_uses_up_its_reference() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    let to_stranger = Intent { destination: address("rltc1qstranger"), ..payout.clone() };
+    let withdrawal = order(&ledger);
+    let to_stranger = Intent { destination: address("rltc1qstranger"), ..withdrawal.clone() };
     assert_eq!(outcome(&mut ledger, 1, to_stranger), "refused");
-    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdTaken);
+    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
 
 #[test]
 fn a_request_that_is_not_recorded_keeps_its_reference() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    let uncovered = Intent { amount: Amount::new(1_800_000), ..payout.clone() };
+    let withdrawal = order(&ledger);
+    let uncovered = Intent { amount: Amount::new(1_800_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 1, uncovered), ErrorCode::AccountOverdraw);
-    assert_eq!(outcome(&mut ledger, 1, payout), "awaiting-approval");
+    assert_eq!(outcome(&mut ledger, 1, withdrawal), "awaiting-approval");
 }
 
 #[test]
 fn a_forgotten_order_cannot_be_requested_again() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    ledger.execute(request(&ledger, 1, payout.clone())).unwrap();
+    let withdrawal = order(&ledger);
+    ledger.execute(request(&ledger, 1, withdrawal.clone())).unwrap();
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
         .unwrap();
     forget(&mut ledger);
     assert!(ledger.state.transfers.is_empty());
-    ledger.refused(request(&ledger, 2, payout), ErrorCode::IdDate);
+    ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdDate);
     let of_today = order(&ledger);
     assert_eq!(outcome(&mut ledger, 2, of_today), "awaiting-approval");
 }
@@ -156,11 +156,12 @@ fn a_forgotten_order_cannot_be_requested_again() {
 #[test]
 fn an_order_cannot_have_another_id() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
-    let a_millisecond_later = TransferId(Uuid::from_u128(payout.transfer.0.as_u128() + (1 << 80)));
+    let withdrawal = order(&ledger);
+    let a_millisecond_later =
+        TransferId(Uuid::from_u128(withdrawal.transfer.0.as_u128() + (1 << 80)));
     for transfer in [transfer(1), a_millisecond_later] {
         ledger.refused(
-            request(&ledger, 1, Intent { transfer, ..payout.clone() }),
+            request(&ledger, 1, Intent { transfer, ..withdrawal.clone() }),
             ErrorCode::Reference,
         );
     }
@@ -169,12 +170,16 @@ fn an_order_cannot_have_another_id() {
 #[test]
 fn no_other_payment_can_have_the_id_of_an_order() {
     let mut ledger = TestLedger::funded();
-    let payout = order(&ledger);
+    let withdrawal = order(&ledger);
     let other_account = intent(1, ETH_WALLET, 1_000);
     for other in [
-        Intent { reference: None, ..payout.clone() },
-        Intent { reference: Some(label("payout-2")), ..payout.clone() },
-        Intent { transfer: payout.transfer, reference: payout.reference.clone(), ..other_account },
+        Intent { reference: None, ..withdrawal.clone() },
+        Intent { reference: Some(label("payout-2")), ..withdrawal.clone() },
+        Intent {
+            transfer: withdrawal.transfer,
+            reference: withdrawal.reference.clone(),
+            ..other_account
+        },
     ] {
         ledger.refused(request(&ledger, 1, other), ErrorCode::Reference);
     }
@@ -218,16 +223,16 @@ fn a_move_between_our_wallets_has_no_reference() {
 fn anybody_can_be_paid_up_to_the_wallets_limit() {
     for (wallet, prefix) in [(LTC_WALLET, "rltc1qnew"), (ETH_WALLET, "0xNew")] {
         let mut ledger = paying_anybody();
-        let payout = |n: u8, amount| {
+        let withdrawal = |n: u8, amount| {
             let destination = address(&format!("{prefix}{n}"));
             Intent { destination, ..intent(n, wallet, amount) }
         };
-        ledger.execute(request(&ledger, 1, payout(1, 30_000))).unwrap();
+        ledger.execute(request(&ledger, 1, withdrawal(1, 30_000))).unwrap();
         ledger.approve(transfer_proposal(1), &[ANN, BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
         assert_eq!(ledger.authorised(1, 1), Ok(()));
-        assert_eq!(outcome(&mut ledger, 2, payout(2, 20_001)), "refused");
-        assert_eq!(outcome(&mut ledger, 3, payout(3, 20_000)), "awaiting-approval");
+        assert_eq!(outcome(&mut ledger, 2, withdrawal(2, 20_001)), "refused");
+        assert_eq!(outcome(&mut ledger, 3, withdrawal(3, 20_000)), "awaiting-approval");
     }
 }
 
@@ -252,7 +257,7 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
     let first_payment = to_new_address(&ledger, 2);
     let destination = to_new_address(&ledger, 1).destination;
     let second_payment = Intent { destination, ..to_new_address(&ledger, 3) };
-    for (n, payout, line) in [
+    for (n, withdrawal, line) in [
         (2, first_payment, "\nUNUSUAL:      nothing was ever paid to this destination\n"),
         (
             3,
@@ -260,7 +265,7 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
             "\nUNUSUAL:      no quorum had listed this destination when it was paid",
         ),
     ] {
-        let text = statement_about(&mut ledger, n, payout);
+        let text = statement_about(&mut ledger, n, withdrawal);
         assert!(text.contains("\nKnown as:     clients\n") && text.contains(line), "{text}");
     }
 }

@@ -52,7 +52,7 @@ pub static POSTINGS: Projection = Projection {
         Column::text(
             "reference",
             "payout-4711",
-            "The number of the payout or book transfer in the accounting system.",
+            "The number of the withdrawal or book transfer in the accounting system.",
         )
         .filterable()
         .optional(),

@@ -329,7 +329,7 @@ fn insert_batch(
     formed: &BatchFormed,
 ) -> Result<(), FoldError> {
     let intent = &formed.intent;
-    let members: Vec<_> = formed.payouts.iter().map(|payout| payout.transfer).collect();
+    let members: Vec<_> = formed.withdrawals.iter().map(|withdrawal| withdrawal.transfer).collect();
     let own_columns = json!({
         "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
         "state": "approved", "approved_at": happened.time,

@@ -34,7 +34,7 @@ fn figures(posting: &Row) -> [&str; 6] {
 }
 
 #[tokio::test]
-async fn a_payout_and_its_reversal_have_the_orders_reference() {
+async fn a_withdrawal_and_its_reversal_have_the_orders_reference() {
     let mut ledger = funded();
     let id = transfer(ORDER);
     let intent = ledger.intent(LTC, ORDER, 100_000, 1_000);

@@ -59,7 +59,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
 }
 
 #[tokio::test]
-async fn explain_shows_a_payouts_reference() {
+async fn explain_shows_a_withdrawals_reference() {
     let mut ledger = scenario::sample();
     let intent = ledger.intent(LTC, ORDER, 5_000, 100);
     ledger.request_withdrawal(intent, ORDER).unwrap();

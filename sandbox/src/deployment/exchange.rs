@@ -60,7 +60,7 @@ impl Exchange {
         // Only a key in shares has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
         let ether = desk.custody_with(ether_key, Network::ETHEREUM_DEV);
-        // With this money, no payout waits until clients' deposits have moved to the wallet's own address.
+        // With this money, no withdrawal waits until clients' deposits have moved to the wallet's own address.
         for (own_funds, amount) in [(&litecoin, 5 * LITECOIN), (&ether, 2 * MAX_ETHER_A_DAY)] {
             let symbol = own_funds.network.symbol();
             desk.label_wallet(own_funds, &format!("Exchange {symbol}"));
@@ -155,7 +155,7 @@ fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
     enrol_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
-/// Enacts a policy by which programs approve book transfers, and payouts to anybody from these two wallets. People still
+/// Enacts a policy by which programs approve book transfers, and withdrawals to anybody from these two wallets. People still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut policy = desk.policy();
@@ -168,15 +168,15 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
 
     let programs = json!([{ "approvals": 2, "group": "programs" }]);
     // A rule for certain destinations doesn't concern deposits, whose senders the example's clients don't prove.
-    let payouts = json!({
+    let withdrawals = json!({
         "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
         "destinations": [ANYBODY],
     });
     let travel_rule = json!({ "cleared": { "check": "travel-rule", "max_age_s": 86_400 } });
     let mut rules = vec![
-        json!({ "id": "payouts", "scope": payouts, "demand": "permit" }),
-        json!({ "id": "payouts-travel-rule", "scope": payouts, "demand": travel_rule }),
-        json!({ "id": "payouts-by-programs", "scope": payouts, "demand": { "approvals": { "require": programs } } }),
+        json!({ "id": "withdrawals", "scope": withdrawals, "demand": "permit" }),
+        json!({ "id": "withdrawals-travel-rule", "scope": withdrawals, "demand": travel_rule }),
+        json!({ "id": "withdrawals-by-programs", "scope": withdrawals, "demand": { "approvals": { "require": programs } } }),
         daily_limit(litecoin.network.native_asset(), MAX_LITECOIN_A_DAY),
         daily_limit(ether.network.native_asset(), MAX_ETHER_A_DAY),
     ];

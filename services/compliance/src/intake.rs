@@ -272,7 +272,7 @@ impl Intake {
         Ok(self.desk.store.add(client, &record, record.head.at)?)
     }
 
-    /// Returns `true` if the client has a class, or needs none. Waits briefly if this server can admit clients, because a payout
+    /// Returns `true` if the client has a class, or needs none. Waits briefly if this server can admit clients, because a withdrawal
     /// that comes before is refused.
     async fn is_admitted(&self, client: ClientId) -> bool {
         let Some(client_rules) = self.custody.read(|state| rules(state)?.clients.clone()) else {

@@ -15,7 +15,7 @@ use strongroom_domain::{
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::Visited,
     statement,
-    transfer::{Attempts, BatchPayout, ReturnPurpose, Transfer, TransferRequest},
+    transfer::{Attempts, BatchWithdrawal, ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_eventlog::TreeHead;
 use thiserror::Error;
@@ -258,11 +258,14 @@ const MAX_REASON_BYTES: usize = 200;
 
 /// Lists whom a batch pays.
 fn describe_batch(state: &State, batch: &TransferRequest) -> String {
-    let line = |payout: &BatchPayout| {
-        let amount = state.tokens().quantity(payout.amount, batch.intent.asset);
-        format!("PAY           {amount} to {}, transfer {}\n", payout.destination, payout.transfer)
+    let line = |withdrawal: &BatchWithdrawal| {
+        let amount = state.tokens().quantity(withdrawal.amount, batch.intent.asset);
+        format!(
+            "PAY           {amount} to {}, transfer {}\n",
+            withdrawal.destination, withdrawal.transfer
+        )
     };
-    batch.payouts().iter().map(line).collect()
+    batch.withdrawals().iter().map(line).collect()
 }
 
 /// Returns the request that people have approved. For the grant of an allowance, that is its call.

@@ -62,8 +62,8 @@ pub(crate) struct Past {
 
     // The truth, as honest people and programs know it.
     pub(crate) deposits: Vec<DepositSeen>,
-    /// The payouts that the accounting system has ordered.
-    pub(crate) payouts: Vec<Intent>,
+    /// The withdrawals that the accounting system has ordered.
+    pub(crate) withdrawals: Vec<Intent>,
     /// The book transfers and changes that the institution wants.
     pub(crate) wanted: Vec<Subject>,
     /// The true time of each transfer's first request.

@@ -122,7 +122,7 @@ impl Heist {
             );
             intent.reference = Some(reference);
         }
-        self.past.payouts.push(intent.clone());
+        self.past.withdrawals.push(intent.clone());
         let proposal = ProposalId(self.new_id());
         let expires_at = self.date().plus_seconds(LIFETIME_S);
         (intent.transfer, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
@@ -340,12 +340,12 @@ impl Heist {
         };
         let shown = &proposed.intent;
         // SECURITY.md: the server may choose the fee within the policy.
-        let is_shown = |payout: &Intent| {
-            payout.ordered() == shown.ordered()
-                && Intent { transfer: shown.transfer, max_fee: shown.max_fee, ..payout.clone() }
+        let is_shown = |withdrawal: &Intent| {
+            withdrawal.ordered() == shown.ordered()
+                && Intent { transfer: shown.transfer, max_fee: shown.max_fee, ..withdrawal.clone() }
                     == *shown
         };
-        is_stolen || self.past.payouts.iter().any(is_shown)
+        is_stolen || self.past.withdrawals.iter().any(is_shown)
     }
 
     /// Uses a real answer again: for this proposal, in another name, or as the opposite. Or signs one with any key.

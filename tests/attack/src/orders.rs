@@ -383,7 +383,8 @@ impl Heist {
         });
         let wallet = self.cast.keys.iter().position(|key| *key == context.holding.key)?;
         let now = self.seconds();
-        let members = attempts.request.payouts().iter().map(|payout| payout.transfer.to_string());
+        let members =
+            attempts.request.withdrawals().iter().map(|withdrawal| withdrawal.transfer.to_string());
         let mut members: Vec<_> = members.collect();
         if members.is_empty() {
             members.push(granted_call(attempts).unwrap_or(transfer).to_string());

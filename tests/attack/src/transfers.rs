@@ -172,7 +172,8 @@ impl Heist {
             && self.change_transaction(&mut attempt, &request.intent).is_some();
         let command = match (returns, spends) {
             (None, Spends::Utxos(utxos)) if request.is_batch() && attempts.is_none() => {
-                let members = request.payouts().iter().map(|payout| payout.transfer).collect();
+                let members =
+                    request.withdrawals().iter().map(|withdrawal| withdrawal.transfer).collect();
                 Command::AuthoriseBatch { batch: transfer, members, attempt, utxos }
             }
             (None, spends) => Command::AuthoriseAttempt { transfer, attempt, spends },
@@ -228,8 +229,11 @@ impl Heist {
         };
         // Coins that no signed transaction spends come first, so that two payments don't exclude each other.
         let log = self.log();
-        let accounts =
-            request.payouts().iter().map(|payout| payout.account).chain([intent.account]);
+        let accounts = request
+            .withdrawals()
+            .iter()
+            .map(|withdrawal| withdrawal.account)
+            .chain([intent.account]);
         let first: Vec<_> = accounts
             .flat_map(|account| log.state.cancellations.spent_next(account, intent.wallet))
             .collect();
@@ -252,7 +256,7 @@ impl Heist {
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
         let chain = utxo::Chain::for_network(intent.network).ok()?;
         let built = if request.is_batch() {
-            utxo::build_batch(chain, request.payouts(), &plan, CHANGE, key_of)
+            utxo::build_batch(chain, request.withdrawals(), &plan, CHANGE, key_of)
         } else {
             utxo::build(chain, intent, &plan, CHANGE, key_of)
         };

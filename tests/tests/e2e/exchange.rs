@@ -42,8 +42,8 @@ fn an_exchange_runs_its_day_without_people() {
     each_line_of_a_statement_has_a_receipt(&strongroom, &exchange);
 
     let thief = Thief::new(&strongroom, &exchange, &compliance);
-    let unordered = thief.request(&thief.payout("nobody-ordered-it", SMALL));
-    thief.changed_payouts_are_declined();
+    let unordered = thief.request(&thief.withdrawal("nobody-ordered-it", SMALL));
+    thief.changed_withdrawals_are_declined();
     thief.a_changed_book_transfer_is_declined();
     thief.the_fee_stays_below_the_policys_max_fee();
     thief.true_orders_stop_at_the_hot_wallets_limit();
@@ -115,7 +115,7 @@ impl<'a> Thief<'a> {
         Self { strongroom, exchange, orders: serve_orders(exchange.orders_port), address, today }
     }
 
-    fn payout(&self, reference: &str, amount: u128) -> Value {
+    fn withdrawal(&self, reference: &str, amount: u128) -> Value {
         let own_funds = &self.exchange.ether;
         json!({
             "reference": reference, "ordered": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
@@ -129,26 +129,29 @@ impl<'a> Thief<'a> {
     }
 
     /// Returns the transfer's id.
-    fn request(&self, payout: &Value) -> String {
-        text(&self.strongroom.desk.initiator().post("/transactions", payout).ok(), "transaction")
+    fn request(&self, withdrawal: &Value) -> String {
+        text(
+            &self.strongroom.desk.initiator().post("/transactions", withdrawal).ok(),
+            "transaction",
+        )
     }
 
-    /// Returns the rule that refuses the payout, and the reason.
-    fn refusal(&self, payout: &Value) -> String {
-        let answer = self.strongroom.desk.initiator().post("/transactions", payout);
+    /// Returns the rule that refuses the withdrawal, and the reason.
+    fn refusal(&self, withdrawal: &Value) -> String {
+        let answer = self.strongroom.desk.initiator().post("/transactions", withdrawal);
         format!("{}: {}", answer.refused(), text(&answer.body, "detail"))
     }
 
-    fn changed_payouts_are_declined(&self) {
+    fn changed_withdrawals_are_declined(&self) {
         for (field, ordered) in
             [("amount", (SMALL - 1).to_string()), ("destination", address_of_nobody(NETWORK))]
         {
             let reference = format!("another-{field}");
-            let payout = self.payout(&reference, SMALL);
-            let mut order = payout.clone();
+            let withdrawal = self.withdrawal(&reference, SMALL);
+            let mut order = withdrawal.clone();
             order[field] = json!(ordered);
             self.store(&reference, order);
-            self.strongroom.desk.wait_for(&self.request(&payout), &["rejected"]);
+            self.strongroom.desk.wait_for(&self.request(&withdrawal), &["rejected"]);
         }
     }
 
@@ -173,21 +176,21 @@ impl<'a> Thief<'a> {
 
     /// The order names no fee, so the server chooses it.
     fn the_fee_stays_below_the_policys_max_fee(&self) {
-        let mut payout = self.payout("expensive", SMALL);
-        self.store("expensive", payout.clone());
-        payout["max_fee"] = json!(SMALL.to_string());
-        let refusal = self.refusal(&payout);
+        let mut withdrawal = self.withdrawal("expensive", SMALL);
+        self.store("expensive", withdrawal.clone());
+        withdrawal["max_fee"] = json!(SMALL.to_string());
+        let refusal = self.refusal(&withdrawal);
         assert!(refusal.starts_with("max-fee"), "{refusal}");
     }
 
     /// Here the thief has the accounting system too.
     fn true_orders_stop_at_the_hot_wallets_limit(&self) {
-        let first = self.payout("first", LARGE);
+        let first = self.withdrawal("first", LARGE);
         self.store("first", first.clone());
         self.strongroom.settle(NETWORK, &self.request(&first));
-        let repeated = self.refusal(&self.payout("first", SMALL));
+        let repeated = self.refusal(&self.withdrawal("first", SMALL));
         assert!(repeated.starts_with("id-taken"), "{repeated}");
-        let second = self.payout("second", LARGE);
+        let second = self.withdrawal("second", LARGE);
         self.store("second", second.clone());
         let refusal = self.refusal(&second);
         assert!(refusal.contains("wallet-a-day-eth"), "{refusal}");
@@ -196,10 +199,10 @@ impl<'a> Thief<'a> {
     fn other_wallets_pay_no_stranger(&self) {
         let other = self.strongroom.desk.custody(NETWORK);
         self.strongroom.deposit(&other, amounts(NETWORK).0);
-        let mut payout = self.payout("elsewhere", SMALL);
-        payout["wallet"] = json!(other.wallet);
-        payout["account"] = json!(other.account);
-        let refusal = self.refusal(&payout);
+        let mut withdrawal = self.withdrawal("elsewhere", SMALL);
+        withdrawal["wallet"] = json!(other.wallet);
+        withdrawal["account"] = json!(other.account);
+        let refusal = self.refusal(&withdrawal);
         assert!(refusal.starts_with("policy"), "{refusal}");
     }
 }

@@ -4,7 +4,7 @@ use super::prelude::*;
 use crate::{
     AccountId, Amount, Date, Digest, Intent, PaymentRequest, Timestamp, TransferId,
     decision::holds, governance::ActiveGovernance, policy::Label, proposal::Proposal,
-    transfer::BatchPayout, transfer::Command,
+    transfer::BatchWithdrawal, transfer::Command,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -174,9 +174,9 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
         return Message::default().field("Transfer:", id);
     };
     let intent = &request.intent;
-    let payout = |payout: &BatchPayout| {
-        let amount = quantity(state, payout.amount, intent.asset);
-        phrase!("{} to {}, transfer {}", amount, payout.destination, payout.transfer)
+    let withdrawal = |withdrawal: &BatchWithdrawal| {
+        let amount = quantity(state, withdrawal.amount, intent.asset);
+        phrase!("{} to {}, transfer {}", amount, withdrawal.destination, withdrawal.transfer)
     };
     let message = Message::default()
         .field("Payment of:", quantity(state, intent.amount, intent.asset))
@@ -184,7 +184,7 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
     let message = if request.is_batch() {
         message
             .field("To:", "all payees of a batch")
-            .fields("", request.payouts().iter().map(payout))
+            .fields("", request.withdrawals().iter().map(withdrawal))
     } else {
         message.field("To:", &intent.destination)
     };

@@ -8,7 +8,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     labels::LabelTarget,
     transfer::{
-        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed,
+        AttemptAuthorised, AttemptRefused, BatchFormed, BatchWithdrawal, Batched, Confirmed,
         InternalTransfer, Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
     },
     wallet::WalletEvent,
@@ -186,13 +186,14 @@ impl PaymentNarrator<'_> {
     }
 
     fn batch(&self, formed: &BatchFormed) -> String {
-        let payout = |BatchPayout { transfer, destination, amount, .. }: &BatchPayout| {
-            let amount = self.narrator.quantity(*amount, self.intent.asset);
-            format!("Transfer {transfer} pays {amount} to {destination}.")
-        };
+        let withdrawal =
+            |BatchWithdrawal { transfer, destination, amount, .. }: &BatchWithdrawal| {
+                let amount = self.narrator.quantity(*amount, self.intent.asset);
+                format!("Transfer {transfer} pays {amount} to {destination}.")
+            };
         let max_fee = self.fee(formed.intent.max_fee);
         let heading = format!("The server pays these with one transaction, for at most {max_fee}.");
-        with_details(heading, formed.payouts.iter().map(payout))
+        with_details(heading, formed.withdrawals.iter().map(withdrawal))
     }
 
     fn internal_move(&self, internal: &InternalTransfer) -> String {

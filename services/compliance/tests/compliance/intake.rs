@@ -228,7 +228,7 @@ async fn a_new_client_is_stored_once_and_admitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_own_address_clears_a_waiting_payout() {
+async fn an_own_address_clears_a_waiting_withdrawal() {
     let intake = IntakeServer::open().await;
     let mut ledger = intake.vasp.ledger.lock().await;
     let intent = ledger.intent(ETH, 1, HALF, 100_000_000_000_000);

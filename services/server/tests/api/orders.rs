@@ -1,4 +1,4 @@
-//! The requests of an accounting system: payouts with a reference, book transfers, and accounts of its clients.
+//! The requests of an accounting system: withdrawals with a reference, book transfers, and accounts of its clients.
 
 use serde_json::{Map, Value, json};
 use strongroom_commands_testkit::BusExt as _;
@@ -15,8 +15,8 @@ fn today() -> Date {
     Date::from_timestamp(strongroom_service::clock::now())
 }
 
-/// A payout that takes more than half of the account's balance, with its fee.
-fn payout(home: &ServerHome) -> Value {
+/// A withdrawal that takes more than half of the account's balance, with its fee.
+fn withdrawal(home: &ServerHome) -> Value {
     let mut body = payment(home.account, home.wallet, 50_000_000, &home.allowed);
     body["reference"] = json!("payout-4711");
     body["ordered"] = json!(today());
@@ -49,13 +49,13 @@ async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
     }
 }
 
-/// The first payout leaves too little for a second one, but the refusal must not say that.
+/// The first withdrawal leaves too little for a second one, but the refusal must not say that.
 #[tokio::test]
 async fn a_used_reference_names_its_transfer() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let body = payout(&home);
+    let body = withdrawal(&home);
     let first = server.post(&ian, "/transactions", "first", &body).await;
     assert_eq!(first.status, 202, "{first:?}");
     // The second round gets the stored refusal.
@@ -82,7 +82,7 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
     let allowed = rules.find_map(|rule| rule.pointer("/demand/max-fee/max")).unwrap();
-    let mut body = payout(&home);
+    let mut body = withdrawal(&home);
     body["max_fee"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
     assert_eq!(&preview.body["max_fee"], allowed, "{preview:?}");
@@ -104,7 +104,7 @@ async fn the_maker_calls_off_an_approved_payment() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let requested = server.post(&ian, "/transactions", "t", &payout(&home)).await;
+    let requested = server.post(&ian, "/transactions", "t", &withdrawal(&home)).await;
     reach_quorum(&home, &server, &requested.text("proposal")).await;
     let path = format!("/transactions/{}", requested.text("transaction"));
     let cancelled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;

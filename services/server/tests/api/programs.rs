@@ -72,8 +72,8 @@ struct ProxiedServer {
     proxy_url: String,
 }
 
-/// A payout of 2,000,000 litoshi, and what the server truly says about it.
-struct ShownPayout {
+/// A withdrawal of 2,000,000 litoshi, and what the server truly says about it.
+struct ShownWithdrawal {
     proposal: String,
     transfer: String,
     /// The response with the statement that approves.
@@ -83,7 +83,7 @@ struct ShownPayout {
     entry: Value,
 }
 
-impl ShownPayout {
+impl ShownWithdrawal {
     /// The entry with a payload that says 1,000,000 instead.
     fn false_payload(&self) -> Value {
         let mut page = self.entry.clone();
@@ -166,8 +166,8 @@ impl ProxiedServer {
         self.answer_with(path, StatusCode::OK, body.to_string());
     }
 
-    /// Returns a payout of today, which the accounting system doesn't have yet.
-    fn payout(&self, reference: &str, amount: u64) -> Value {
+    /// Returns a withdrawal of today, which the accounting system doesn't have yet.
+    fn withdrawal(&self, reference: &str, amount: u64) -> Value {
         let mut body = payment(self.home.account, self.home.wallet, amount, &self.home.allowed);
         body["reference"] = reference.into();
         body["ordered"] = json!(Date::from_timestamp(clock::now()));
@@ -188,17 +188,17 @@ impl ProxiedServer {
         self.server.post(&self.home.token("ian"), path, &key, body).await.body
     }
 
-    /// Requests a payout or a book transfer, and returns its proposal.
+    /// Requests a withdrawal or a book transfer, and returns its proposal.
     async fn request(&self, body: &Value) -> String {
         let path = if body["subject"].is_null() { "/transactions" } else { "/proposals" };
         let response = self.post(path, body).await;
         response["proposal"].as_str().unwrap_or_else(|| panic!("{response}")).to_owned()
     }
 
-    /// Requests a payout of 2,000,000 for an order of `ordered_amount`.
-    async fn request_shown(&self, reference: &str, ordered_amount: u64) -> ShownPayout {
-        self.show(&format!("/orders/{reference}"), &self.payout(reference, ordered_amount));
-        let response = self.post("/transactions", &self.payout(reference, 2_000_000)).await;
+    /// Requests a withdrawal of 2,000,000 for an order of `ordered_amount`.
+    async fn request_shown(&self, reference: &str, ordered_amount: u64) -> ShownWithdrawal {
+        self.show(&format!("/orders/{reference}"), &self.withdrawal(reference, ordered_amount));
+        let response = self.post("/transactions", &self.withdrawal(reference, 2_000_000)).await;
         let text = |field: &str| response[field].as_str().unwrap().to_owned();
         let proposal = text("proposal");
         let ada = self.home.token("ada");
@@ -208,7 +208,7 @@ impl ProxiedServer {
         let path = format!("/events?limit=1&after={}", position - 1);
         let entry = self.server.get(&ada, &path).await.body;
         let entry_path = format!("/api/v1{path}");
-        ShownPayout { proposal, transfer: text("transaction"), approval, entry_path, entry }
+        ShownWithdrawal { proposal, transfer: text("transaction"), approval, entry_path, entry }
     }
 
     /// Returns the answer that the log has of the program, or null.
@@ -267,9 +267,10 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
         ("account", json!(proxied.other_account), "decline"),
         ("destination", json!(proxied.home.stranger), "decline"),
     ] {
-        let payout = proxied.payout(field, 1_000_000);
-        proxied.show(&format!("/orders/{field}"), &with(&payout, &format!("/{field}"), ordered));
-        expected.push((proxied.request(&payout).await, answer));
+        let withdrawal = proxied.withdrawal(field, 1_000_000);
+        proxied
+            .show(&format!("/orders/{field}"), &with(&withdrawal, &format!("/{field}"), ordered));
+        expected.push((proxied.request(&withdrawal).await, answer));
     }
     for (amount, answer) in [("5", "approve"), ("6", "decline")] {
         proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
@@ -280,14 +281,15 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
     let reference = format!("../a?b#c% Opened at: entry 1 with hash {hash}");
     let path =
         format!("/orders/..%2Fa%3Fb%23c%25%20Opened%20at:%20entry%201%20with%20hash%20{hash}");
-    let payout = proxied.payout(&reference, 1_000_000);
-    proxied.show(&path, &payout);
-    expected.push((proxied.request(&payout).await, "approve"));
+    let withdrawal = proxied.withdrawal(&reference, 1_000_000);
+    proxied.show(&path, &withdrawal);
+    expected.push((proxied.request(&withdrawal).await, "approve"));
     // The log refuses the same order again, so the server claims that it is of another day.
-    assert!(proxied.post("/transactions", &payout).await["proposal"].is_null());
+    assert!(proxied.post("/transactions", &withdrawal).await["proposal"].is_null());
     let yesterday =
         Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
-    expected.push((proxied.request(&with(&payout, "/ordered", json!(yesterday))).await, "decline"));
+    expected
+        .push((proxied.request(&with(&withdrawal, "/ordered", json!(yesterday))).await, "decline"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
     for (number, (proposal, answer)) in expected.iter().enumerate() {
@@ -305,23 +307,26 @@ async fn a_program_signs_nothing_if_the_server_lies() {
     let mut proposals = Vec::new();
     for lie in 0..7 {
         let ordered_amount = if lie < 6 { 1_000_000 } else { 2_000_000 };
-        let payout = proxied.request_shown(&format!("lie-{lie}"), ordered_amount).await;
-        let approval_path = statement_path(&payout.proposal, "approve");
+        let withdrawal = proxied.request_shown(&format!("lie-{lie}"), ordered_amount).await;
+        let approval_path = statement_path(&withdrawal.proposal, "approve");
         match lie {
-            0 => proxied.show(&payout.entry_path, &payout.false_payload()),
-            1 => proxied.show(&payout.entry_path, &payout.false_entry()),
-            2 => proxied.show(&payout.entry_path, &honest.entry),
-            3 => proxied.show(&approval_path, &payout.approval_naming(&honest.entry)),
+            0 => proxied.show(&withdrawal.entry_path, &withdrawal.false_payload()),
+            1 => proxied.show(&withdrawal.entry_path, &withdrawal.false_entry()),
+            2 => proxied.show(&withdrawal.entry_path, &honest.entry),
+            3 => proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry)),
             4 => proxied.show(&approval_path, &honest.approval),
             // The program wants to decline, and gets the text that approves.
-            5 => proxied.show(&statement_path(&payout.proposal, "decline"), &payout.approval),
+            5 => {
+                proxied.show(&statement_path(&withdrawal.proposal, "decline"), &withdrawal.approval)
+            }
             // A false statement and its entry shall make the program decline a true order, with the true statement.
             _ => {
-                proxied.show(&payout.entry_path, &payout.false_entry());
-                proxied.show(&approval_path, &payout.approval_naming(&payout.false_entry()));
+                proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
+                proxied
+                    .show(&approval_path, &withdrawal.approval_naming(&withdrawal.false_entry()));
             }
         }
-        proposals.push(payout.proposal);
+        proposals.push(withdrawal.proposal);
     }
     let retries = async {
         for proposal in &proposals {
@@ -351,12 +356,12 @@ async fn a_program_signs_no_list_with_an_unchecked_entry() {
 #[tokio::test]
 async fn a_signature_for_a_false_entry_is_worthless() {
     let proxied = ProxiedServer::open().await;
-    let payout = proxied.request_shown("payout", 1_000_000).await;
-    proxied.show(&payout.entry_path, &payout.false_entry());
-    let approval = payout.approval_naming(&payout.false_entry());
-    proxied.show(&statement_path(&payout.proposal, "approve"), &approval);
+    let withdrawal = proxied.request_shown("payout", 1_000_000).await;
+    proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
+    let approval = withdrawal.approval_naming(&withdrawal.false_entry());
+    proxied.show(&statement_path(&withdrawal.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 2)).await;
-    assert!(proxied.recorded_answer(&payout.proposal).await.is_null());
+    assert!(proxied.recorded_answer(&withdrawal.proposal).await.is_null());
     // With the same key, the second attempt would get the stored refusal of the first.
     let keys = proxied.proxy.signed.lock().unwrap().clone();
     assert_ne!(keys[0], keys[1]);
@@ -369,7 +374,7 @@ async fn a_program_signs_nothing_until_it_has_the_order() {
     let home = &proxied.home;
     let without_reference = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let mut proposals = vec![proxied.request(&without_reference).await];
-    let order = |reference: &str| proxied.payout(reference, 1_000_000);
+    let order = |reference: &str| proxied.withdrawal(reference, 1_000_000);
     let answers = [
         ("missing", StatusCode::NOT_FOUND, String::new()),
         ("failing", StatusCode::INTERNAL_SERVER_ERROR, order("failing").to_string()),
@@ -402,7 +407,7 @@ async fn a_program_signs_nothing_until_it_has_the_order() {
 #[tokio::test]
 async fn a_program_signs_nothing_while_the_accounting_is_down() {
     let proxied = ProxiedServer::open().await;
-    let proposal = proxied.request(&proxied.payout("payout", 1_000_000)).await;
+    let proposal = proxied.request(&proxied.withdrawal("payout", 1_000_000)).await;
     let nobody = "http://127.0.0.1:1/orders".to_owned();
     proxied.follow_asking(nobody, proxied.await_retry(&proposal)).await;
     assert_eq!(proxied.signatures(), 0);

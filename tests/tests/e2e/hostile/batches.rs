@@ -3,7 +3,7 @@
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::transfer::{Abstention, BatchPayout, ReturnAuthorised, ReturnPurpose};
+use strongroom_domain::transfer::{Abstention, BatchWithdrawal, ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
 use strongroom_domain_testkit::names::{OLA, clock};
@@ -21,7 +21,7 @@ use super::witnesses::{certificate, roll_back};
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 /// Changes what the transaction of a batch pays.
-type Bend = fn(&mut Vec<BatchPayout>);
+type Bend = fn(&mut Vec<BatchWithdrawal>);
 
 /// Two approved payments with the same address and amount, and a UTXO that covers both.
 struct TwoPayees {
@@ -45,14 +45,15 @@ impl TwoPayees {
     ) -> TransferId {
         let batch = TransferId(Uuid::now_v7());
         let members: Vec<_> = self.members.iter().map(|member| member.intent.transfer).collect();
-        let mut payouts = form_batch(&cluster.ledger.state, batch, &members).unwrap().payouts;
-        bend(&mut payouts);
-        let paid: u128 = payouts.iter().map(|payout| payout.amount.units()).sum();
+        let mut withdrawals =
+            form_batch(&cluster.ledger.state, batch, &members).unwrap().withdrawals;
+        bend(&mut withdrawals);
+        let paid: u128 = withdrawals.iter().map(|withdrawal| withdrawal.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
         let plan = CoinSelection { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let key_of = |path| Some(wallet.key_of(path));
-        let unsigned = utxo::build_batch(chain, &payouts, &plan, CHANGE, key_of).unwrap();
+        let unsigned = utxo::build_batch(chain, &withdrawals, &plan, CHANGE, key_of).unwrap();
         let attempt = wallet.attempt(unsigned.to_bytes(), FEE);
         let utxos = vec![self.coin.outpoint.clone()];
         cluster.ledger.run(Command::AuthoriseBatch { batch, members, attempt, utxos });
@@ -65,14 +66,17 @@ fn a_batch_pays_exactly_its_members() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(NETWORK);
     let cases: [(&str, u128, Bend); 5] = [
-        ("batch-pays-a-stranger", FEE, |payouts| payouts[1].destination = strange_address(NETWORK)),
-        ("batch-pays-one-of-two-equal-members", FEE, |payouts| payouts.truncate(1)),
-        ("batch-moves-money-between-members", FEE, |payouts| {
-            payouts[0].amount = Amount::new(payouts[0].amount.units() + 1);
-            payouts[1].amount = Amount::new(payouts[1].amount.units() - 1);
+        ("batch-pays-a-stranger", FEE, |withdrawals| {
+            withdrawals[1].destination = strange_address(NETWORK)
         }),
-        ("batch-with-an-output-more", FEE, |payouts| {
-            payouts.push(BatchPayout { amount: Amount::new(1_000), ..payouts[0].clone() });
+        ("batch-pays-one-of-two-equal-members", FEE, |withdrawals| withdrawals.truncate(1)),
+        ("batch-moves-money-between-members", FEE, |withdrawals| {
+            withdrawals[0].amount = Amount::new(withdrawals[0].amount.units() + 1);
+            withdrawals[1].amount = Amount::new(withdrawals[1].amount.units() - 1);
+        }),
+        ("batch-with-an-output-more", FEE, |withdrawals| {
+            withdrawals
+                .push(BatchWithdrawal { amount: Amount::new(1_000), ..withdrawals[0].clone() });
         }),
         ("batch-costs-more-than-stated", 2 * MAX_FEE, |_| ()),
     ];

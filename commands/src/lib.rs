@@ -47,11 +47,11 @@ pub mod deposits;
 mod jobs;
 mod lookup;
 pub mod moves;
+pub mod overdrafts;
 pub mod prices;
 pub mod proof;
 pub mod reconciliation;
 pub mod reserves;
-pub mod shortfalls;
 pub mod signers;
 pub mod transfer;
 

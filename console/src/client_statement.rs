@@ -86,7 +86,7 @@ struct PostingLine {
     amount: String,
     /// Only a posting's last line has the balance, and what the client owes.
     balance: String,
-    shortfall: Option<String>,
+    overdraft: Option<String>,
     entry: Markup,
 }
 
@@ -197,14 +197,14 @@ fn posting_lines(
             reference: posting.text("reference").to_owned(),
             amount: format!("{sign}{}", all_decimals(amount, decimals)),
             balance: String::new(),
-            shortfall: None,
+            overdraft: None,
             entry: context.entry(posting.position()),
         });
     }
     if let Some(last) = lines.last_mut() {
-        let shortfall: Amount = posting.read("shortfall")?;
+        let overdraft: Amount = posting.read("overdraft")?;
         last.balance = all_decimals(posting.read("balance")?, decimals);
-        last.shortfall = (!shortfall.is_zero()).then(|| all_decimals(shortfall, decimals));
+        last.overdraft = (!overdraft.is_zero()).then(|| all_decimals(overdraft, decimals));
     }
     Ok(lines)
 }

@@ -104,14 +104,14 @@ COMMENT ON COLUMN status.witnessed_at IS 'Until then the witnesses knew of no la
 COMMENT ON COLUMN status.trouble IS 'Why nothing new is read, for example because the log was rewound or forked. Empty if all is well.';
 
 CREATE VIEW positions AS
-SELECT a.client, a.account, a.asset, a.total AS amount, a.pending AS set_aside, a.shortfall,
+SELECT a.client, a.account, a.asset, a.total AS amount, a.pending AS set_aside, a.overdraft,
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
 FROM reports.accounts a CROSS JOIN log.moment m;
 COMMENT ON VIEW positions IS 'What the institution owes each client.';
 COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-regulator ask-name ACCOUNT` asks the institution for the name.';
 COMMENT ON COLUMN positions.amount IS 'What the client is owed.';
 COMMENT ON COLUMN positions.set_aside IS 'The part of amount that open withdrawals can use.';
-COMMENT ON COLUMN positions.shortfall IS 'What the client owes the institution, after a blockchain took back a deposit that was spent.';
+COMMENT ON COLUMN positions.overdraft IS 'What the client owes the institution, after a blockchain took back a deposit that was spent.';
 COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of all clients together, apart from the institution''s own. Each client has own addresses to pay to.';
 
 CREATE VIEW movements AS

@@ -104,7 +104,7 @@ rules! {
     /// The account's available balance is too low.
     AccountOverdraw = "account-overdraw",
     /// A reorganisation took back what the account had already spent. That must be covered first.
-    AccountShortfall = "account-shortfall",
+    AccountOverdraft = "account-overdraft",
     /// The account has money that its client doesn't get. It can only go where compliance officers said.
     AccountRestricted = "account-restricted",
     /// The policy doesn't admit the token, or has closed it.

@@ -408,7 +408,7 @@ impl State {
                 self.item_accounts.insert((claim.client, id));
             }
         }
-        if claim.shortfall.is_zero() {
+        if claim.overdraft.is_zero() {
             self.owing.remove(&id);
         } else {
             self.owing.insert(id);

@@ -45,7 +45,7 @@ pub struct Balance {
     /// What clients are owed: credits minus debits.
     pub clients: Sides,
     /// What clients owe after a reorganisation: debits minus credits.
-    pub shortfall: Sides,
+    pub overdraft: Sides,
     /// Network fees that the institution paid itself: debits minus credits.
     pub fees: Sides,
 }
@@ -53,7 +53,7 @@ pub struct Balance {
 impl Balance {
     /// Debits and credits of all accounts. Unless they are equal, the books are wrong.
     pub fn all(&self) -> Option<Sides> {
-        let others = self.shortfall.checked_add(self.fees)?;
+        let others = self.overdraft.checked_add(self.fees)?;
         self.custody.checked_add(self.clients)?.checked_add(others)
     }
 }
@@ -67,13 +67,13 @@ impl View<'_> {
             let count = u128::try_from(count).unwrap_or_default();
             counters.insert(name.to_owned(), Amount::new(count));
         }
-        let sql = "SELECT asset, total, pending, shortfall FROM accounts";
+        let sql = "SELECT asset, total, pending, overdraft FROM accounts";
         let mut accounts = self.db().prepare_cached(sql)?;
         let mut rows = accounts.query([])?;
         while let Some(row) = rows.next()? {
             let asset: Asset = parse(&row.get::<_, String>("asset")?)?;
             let asset = asset.without_item().to_string().replace('/', "-");
-            for (name, column) in [("claimed", "total"), ("held", "pending"), ("owed", "shortfall")]
+            for (name, column) in [("claimed", "total"), ("held", "pending"), ("owed", "overdraft")]
             {
                 let amount: Amount = parse(&row.get::<_, String>(column)?)?;
                 let sum = counters.entry(format!("{name}-{asset}")).or_default();
@@ -90,7 +90,7 @@ impl View<'_> {
             let balance = Balance {
                 custody: row.read("custody")?,
                 clients: row.read("clients")?,
-                shortfall: row.read("shortfall")?,
+                overdraft: row.read("overdraft")?,
                 fees: row.read("fees")?,
                 ..Balance::default()
             };

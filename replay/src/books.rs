@@ -22,7 +22,7 @@ pub fn ledger_account(account: LedgerAccount) -> String {
     match account {
         LedgerAccount::Client(id) => format!("client account {id}"),
         LedgerAccount::Custody(id) => format!("custody of wallet {id}"),
-        LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
+        LedgerAccount::Overdraft(id) => format!("overdraft of account {id}"),
         LedgerAccount::Fees(id) => format!("the institution's fees for wallet {id}"),
         LedgerAccount::Clearing => "clearing of book transfers".to_owned(),
     }
@@ -91,14 +91,14 @@ impl Books {
         let account_totals =
             |account| self.accounts.get(&(asset, account)).copied().unwrap_or_default();
         let client = account_totals(LedgerAccount::Client(id));
-        let shortfall = account_totals(LedgerAccount::Shortfall(id));
+        let overdraft = account_totals(LedgerAccount::Overdraft(id));
         let booked_total = client.credits.checked_sub(client.debits);
-        let booked_shortfall = shortfall.debits.checked_sub(shortfall.credits);
-        if booked_total != Some(claim.total) || booked_shortfall != Some(claim.shortfall) {
+        let booked_overdraft = overdraft.debits.checked_sub(overdraft.credits);
+        if booked_total != Some(claim.total) || booked_overdraft != Some(claim.overdraft) {
             return Err(unbalanced(format!(
-                "account {id} has {} and a shortfall of {}, but its journal entries give \
-                 {booked_total:?} and {booked_shortfall:?}",
-                claim.total, claim.shortfall
+                "account {id} has {} and an overdraft of {}, but its journal entries give \
+                 {booked_total:?} and {booked_overdraft:?}",
+                claim.total, claim.overdraft
             )));
         }
         Ok(())
@@ -187,7 +187,7 @@ fn can_hold(state: &State, account: LedgerAccount, asset: Asset) -> bool {
     let claim = |id| state.accounts.get(&id).and_then(|account| account.active().ok());
     let network = |id| state.network_of(id);
     match account {
-        LedgerAccount::Client(id) | LedgerAccount::Shortfall(id) => {
+        LedgerAccount::Client(id) | LedgerAccount::Overdraft(id) => {
             claim(id).is_some_and(|claim| claim.asset == asset)
         }
         LedgerAccount::Custody(id) => network(id).is_some_and(|network| network.holds(asset)),

@@ -545,7 +545,7 @@ views! {
         /// What clients are owed: credits minus debits.
         clients: Sides = asset_balance.1.clients.into(),
         /// What clients owe after a blockchain took deposits back: debits minus credits.
-        shortfall: Sides = asset_balance.1.shortfall.into(),
+        overdraft: Sides = asset_balance.1.overdraft.into(),
         /// Network fees that the institution paid itself: debits minus credits.
         fees: Sides = asset_balance.1.fees.into(),
     }

@@ -97,7 +97,7 @@ pub enum LedgerAccount {
     Custody(WalletId),
     /// What a client owes us after a reorganisation took back a deposit that was already spent (an
     /// asset).
-    Shortfall(AccountId),
+    Overdraft(AccountId),
     /// Network fees of a wallet that the institution bears, because no client approved them (an
     /// expense).
     Fees(WalletId),
@@ -111,8 +111,8 @@ pub enum Purpose {
     Deposit,
     /// A reorganisation undid a final deposit or payment.
     Reversal,
-    /// A deposit or a book transfer first covered the client's shortfall.
-    ShortfallCovered,
+    /// A deposit or a book transfer first covered the client's overdraft.
+    OverdraftCovered,
     Payment,
     NetworkFee,
     /// Funds moved to another wallet of ours: a successor, a colder one, or one that is refilled.

@@ -1,7 +1,7 @@
 //! An account: what we owe one client in one asset. Each transfer first reserves its amount and max
 //! fee with a hold, so that no money is promised twice. What no hold reserves is available, and
 //! never becomes negative: if a reorganisation takes back more, the client owes us the rest, as a
-//! shortfall.
+//! overdraft.
 
 mod event;
 
@@ -37,7 +37,7 @@ pub struct ActiveAccount {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Restrictions {
     /// Owed to us, because a reorganisation took back money that the client had already spent.
-    pub shortfall: Amount,
+    pub overdraft: Amount,
     pub holds: BTreeMap<TransferId, Amount>,
     /// The sum of the holds. Stored, because an account can have thousands.
     pending: Amount,
@@ -47,7 +47,7 @@ pub struct Restrictions {
 }
 
 static UNRESTRICTED: Restrictions = Restrictions {
-    shortfall: Amount::ZERO,
+    overdraft: Amount::ZERO,
     holds: BTreeMap::new(),
     pending: Amount::ZERO,
     only_to: None,
@@ -146,7 +146,7 @@ fn overflow() -> Refusal {
 pub struct AccountTotals {
     pub total: Amount,
     pub pending: Amount,
-    pub shortfall: Amount,
+    pub overdraft: Amount,
 }
 
 impl AccountTotals {
@@ -155,7 +155,7 @@ impl AccountTotals {
         account.0.as_ref().map_or_else(Self::default, |claim| Self {
             total: claim.total,
             pending: claim.pending,
-            shortfall: claim.shortfall,
+            overdraft: claim.overdraft,
         })
     }
 
@@ -167,7 +167,7 @@ impl AccountTotals {
         };
         change(&mut self.total, before.total, after.total);
         change(&mut self.pending, before.pending, after.pending);
-        change(&mut self.shortfall, before.shortfall, after.shortfall);
+        change(&mut self.overdraft, before.overdraft, after.overdraft);
     }
 }
 
@@ -193,7 +193,7 @@ impl ActiveAccount {
         self.total.saturating_sub(self.pending)
     }
 
-    /// Credits a deposit or a book transfer, which covers the client's shortfall first.
+    /// Credits a deposit or a book transfer, which covers the client's overdraft first.
     fn credit(
         &self,
         account: AccountId,
@@ -201,13 +201,13 @@ impl ActiveAccount {
         amount: Amount,
         purpose: Purpose,
     ) -> Result<Vec<JournalEntry>, Refusal> {
-        let covered = amount.min(self.shortfall);
+        let covered = amount.min(self.overdraft);
         let rest = amount.checked_sub(covered).ok_or_else(overflow)?;
         self.total.checked_add(rest).ok_or_else(overflow)?;
-        let shortfall = LedgerAccount::Shortfall(account);
+        let overdraft = LedgerAccount::Overdraft(account);
         let client = LedgerAccount::Client(account);
         Ok(journal_entries([
-            (source, shortfall, covered, Purpose::ShortfallCovered),
+            (source, overdraft, covered, Purpose::OverdraftCovered),
             (source, client, rest, purpose),
         ]))
     }
@@ -219,12 +219,12 @@ impl ActiveAccount {
     /// Refuses to spend more than is available, or anything while the client owes us something. `spending` begins the
     /// reason.
     fn check_available(&self, amount: Amount, spending: &str) -> Result<(), Refusal> {
-        if !self.shortfall.is_zero() {
+        if !self.overdraft.is_zero() {
             let reason = format!(
                 "a reorganisation took back {} that was already spent: cover that first",
-                self.shortfall
+                self.overdraft
             );
-            return ErrorCode::AccountShortfall.refuse(reason);
+            return ErrorCode::AccountOverdraft.refuse(reason);
         }
         if amount > self.available() {
             let reason =
@@ -235,7 +235,7 @@ impl ActiveAccount {
     }
 
     /// Takes back a deposit that a reorganisation removed. Nobody can refuse that, so what isn't
-    /// available any more becomes a shortfall.
+    /// available any more becomes an overdraft.
     fn reverse(
         &self,
         account: AccountId,
@@ -244,13 +244,13 @@ impl ActiveAccount {
     ) -> Result<Vec<JournalEntry>, Refusal> {
         let from_client = amount.min(self.available());
         let rest = amount.checked_sub(from_client).ok_or_else(overflow)?;
-        self.shortfall.checked_add(rest).ok_or_else(overflow)?;
+        self.overdraft.checked_add(rest).ok_or_else(overflow)?;
         let custody = LedgerAccount::Custody(wallet);
         let client = LedgerAccount::Client(account);
-        let shortfall = LedgerAccount::Shortfall(account);
+        let overdraft = LedgerAccount::Overdraft(account);
         Ok(journal_entries([
             (client, custody, from_client, Purpose::Reversal),
-            (shortfall, custody, rest, Purpose::Reversal),
+            (overdraft, custody, rest, Purpose::Reversal),
         ]))
     }
 
@@ -350,16 +350,16 @@ impl ActiveAccount {
             AccountEvent::HoldVoided(voided) => restrictions.remove_hold(voided.transfer)?,
             AccountEvent::NameRequested(_) => {}
         }
-        let shortfall = &mut restrictions.shortfall;
+        let overdraft = &mut restrictions.overdraft;
         for entry in entries {
             match entry.debit {
                 LedgerAccount::Client(_) => self.total = self.total.checked_sub(entry.amount)?,
-                LedgerAccount::Shortfall(_) => *shortfall = shortfall.checked_add(entry.amount)?,
+                LedgerAccount::Overdraft(_) => *overdraft = overdraft.checked_add(entry.amount)?,
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
             match entry.credit {
                 LedgerAccount::Client(_) => self.total = self.total.checked_add(entry.amount)?,
-                LedgerAccount::Shortfall(_) => *shortfall = shortfall.checked_sub(entry.amount)?,
+                LedgerAccount::Overdraft(_) => *overdraft = overdraft.checked_sub(entry.amount)?,
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
         }

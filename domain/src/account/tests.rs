@@ -10,7 +10,7 @@ const WALLET: WalletId = WalletId(Uuid::from_u128(2));
 const DEPOSIT: DepositId = DepositId(Uuid::from_u128(3));
 const CLIENT: LedgerAccount = LedgerAccount::Client(ACCOUNT);
 const CUSTODY: LedgerAccount = LedgerAccount::Custody(WALLET);
-const SHORTFALL: LedgerAccount = LedgerAccount::Shortfall(ACCOUNT);
+const OVERDRAFT: LedgerAccount = LedgerAccount::Overdraft(ACCOUNT);
 
 fn transfer(n: u128) -> TransferId {
     TransferId(Uuid::from_u128(n))
@@ -181,39 +181,39 @@ fn a_hold_is_settled_once() {
 }
 
 #[test]
-fn a_reversal_beyond_what_is_available_leaves_a_shortfall() {
+fn a_reversal_beyond_what_is_available_leaves_an_overdraft() {
     let history = [opened(), deposited(100), held(1, 60)];
     given::<Account>(history).when(reverse(100)).then([posted(&[
         (CLIENT, CUSTODY, 40, Purpose::Reversal),
-        (SHORTFALL, CUSTODY, 60, Purpose::Reversal),
+        (OVERDRAFT, CUSTODY, 60, Purpose::Reversal),
     ])]);
 }
 
 #[test]
-fn a_shortfall_stops_holds_until_a_deposit_covers_it() {
-    let short = posted(&[(SHORTFALL, CUSTODY, 60, Purpose::Reversal)]);
+fn an_overdraft_stops_holds_until_a_deposit_covers_it() {
+    let short = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
     let history = [opened(), deposited(100), short];
-    given::<Account>(history.clone()).when(place(1, 1)).then_refused(ErrorCode::AccountShortfall);
+    given::<Account>(history.clone()).when(place(1, 1)).then_refused(ErrorCode::AccountOverdraft);
     let after = given::<Account>(history).when(credit(70)).then([posted(&[
-        (CUSTODY, SHORTFALL, 60, Purpose::ShortfallCovered),
+        (CUSTODY, OVERDRAFT, 60, Purpose::OverdraftCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),
     ])]);
-    assert_eq!(after.active().map(|claim| claim.shortfall), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(|claim| claim.overdraft), Ok(Amount::ZERO));
 }
 
 #[test]
 fn an_overdraft_also_stops_a_hold_from_growing() {
-    let short = posted(&[(SHORTFALL, CUSTODY, 60, Purpose::Reversal)]);
+    let short = posted(&[(OVERDRAFT, CUSTODY, 60, Purpose::Reversal)]);
     given::<Account>([opened(), deposited(100), held(1, 10), short])
         .when(Command::RaiseHold { transfer: transfer(1), amount: Amount::new(11) })
-        .then_refused(ErrorCode::AccountShortfall);
+        .then_refused(ErrorCode::AccountOverdraft);
 }
 
 #[test]
 fn an_overflow_is_refused() {
     let full = [opened(), deposited(u128::MAX)];
     given::<Account>(full).when(credit(1)).then_refused(ErrorCode::AmountInvalid);
-    let short = posted(&[(SHORTFALL, CUSTODY, u128::MAX, Purpose::Reversal)]);
+    let short = posted(&[(OVERDRAFT, CUSTODY, u128::MAX, Purpose::Reversal)]);
     given::<Account>([opened(), short]).when(reverse(1)).then_refused(ErrorCode::AmountInvalid);
 }
 

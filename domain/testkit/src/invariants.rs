@@ -48,8 +48,8 @@ impl TestLedger {
                 -total,
                 "the claim is what was credited"
             );
-            let shortfall = i128::try_from(claim.shortfall.units()).unwrap();
-            assert_eq!(self.debit_balance(LedgerAccount::Shortfall(*id)), shortfall);
+            let overdraft = i128::try_from(claim.overdraft.units()).unwrap();
+            assert_eq!(self.debit_balance(LedgerAccount::Overdraft(*id)), overdraft);
             let client = claim.client;
             let item = claim.asset.item();
             *holders.entry(client).or_default() += 1;

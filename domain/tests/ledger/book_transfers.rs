@@ -275,12 +275,12 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
 }
 
 #[test]
-fn what_a_client_gets_covers_their_shortfall_first() {
+fn what_a_client_gets_covers_their_overdraft_first() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
-    refused(&mut ledger, &sale("more", 1), ErrorCode::AccountShortfall);
+    refused(&mut ledger, &sale("more", 1), ErrorCode::AccountOverdraft);
     carry_out(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
     assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);
     assert!(ledger.state.owing.is_empty());
@@ -356,7 +356,7 @@ fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
     carry_out(&mut ledger, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
     let RecordedEntry { command, events, .. } = ledger.history.last().unwrap();
     let bytes = RecordedEntry::payload(command, events).unwrap().len();
-    // A shortfall, the name of an item and the longest amounts add less than 400 bytes to an event.
+    // An overdraft, the name of an item and the longest amounts add less than 400 bytes to an event.
     assert!(bytes + 400 * BookTransfer::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
 }
 

@@ -22,7 +22,7 @@ fn claim(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
 
 fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
     let claim = claim(ledger, LTC_ACCOUNT);
-    (claim.total.units(), claim.pending().units(), claim.shortfall.units())
+    (claim.total.units(), claim.pending().units(), claim.overdraft.units())
 }
 
 #[test]
@@ -148,14 +148,14 @@ fn a_final_deposit_that_is_reorganised_is_taken_back() {
 
 /// The next deposit covers it.
 #[test]
-fn a_spent_deposit_that_is_reorganised_leaves_a_shortfall() {
+fn a_spent_deposit_that_is_reorganised_leaves_an_overdraft() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     // Only 5 000 less the hold of 4 000 could be taken back.
     assert_eq!(totals(&ledger), (4_000, 4_000, 4_000));
-    ledger.refused(ledger.request(2, LTC_WALLET, 1), ErrorCode::AccountShortfall);
+    ledger.refused(ledger.request(2, LTC_WALLET, 1), ErrorCode::AccountOverdraft);
     ledger.deposit(LTC_WALLET, 2, 4_500);
     assert_eq!(totals(&ledger), (4_500, 4_000, 0));
     ledger.execute(ledger.fail(1)).unwrap();

@@ -344,7 +344,7 @@ pub(crate) fn run(steps: Vec<Step>) {
             Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
         check_money(&ledger);
-        let overdraft = ledger.state.claimed[&BTC].shortfall.units();
+        let overdraft = ledger.state.claimed[&BTC].overdraft.units();
         assert!(node_has(&ledger) + overdraft <= CEILING, "after {step:?}");
     }
 }

@@ -211,7 +211,7 @@ fn what_a_client_owes_lowers_no_total() {
     ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
     let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     let owed = Amount::new(4_000);
-    assert_eq!((claim.total, claim.shortfall), (owed, owed));
+    assert_eq!((claim.total, claim.overdraft), (owed, owed));
     open(&mut ledger, 7);
     assert_eq!(epoch(&ledger).owed, BTreeMap::from([(LTC, owed)]));
 }

@@ -236,7 +236,7 @@ fn book_transfers_of_a_list_must_fit_a_velocity_limit_together() {
 }
 
 #[test]
-fn two_book_transfers_of_a_list_do_not_cover_one_shortfall() {
+fn two_book_transfers_of_a_list_do_not_cover_one_overdraft() {
     let mut ledger = exchange();
     book_transfers::carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);

@@ -39,15 +39,15 @@ pub static ACCOUNTS: Projection = Projection {
         Column::amount("pending", "The part of `total` that is set aside for open transfers."),
         Column::amount("available", "The part of `total` that new transfers can use."),
         Column::amount(
-            "shortfall",
+            "overdraft",
             "What the client owes the institution. This happens if the client spent a deposit and \
              the blockchain took the deposit back afterwards.",
         ),
         Column::object("claim_booked", SIDES, "The postings behind `total`: credits minus debits."),
         Column::object(
-            "shortfall_booked",
+            "overdraft_booked",
             SIDES,
-            "The postings behind `shortfall`: debits minus credits.",
+            "The postings behind `overdraft`: debits minus credits.",
         ),
     ],
     fold,
@@ -86,7 +86,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             rows.insert(json!({
                 "account": id, "opened_at": happened.time, "client": opened.client,
                 "asset": opened.asset, "total": zero, "pending": zero, "available": zero,
-                "shortfall": zero, "claim_booked": sides, "shortfall_booked": sides,
+                "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
             }))
         }
         E::Posted(posted) => book(rows, &posted.entries),
@@ -135,7 +135,7 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), FoldError> {
         for (account, side) in [(debit, "debits"), (credit, "credits")] {
             let (id, booked, balance, grows_by) = match account {
                 LedgerAccount::Client(id) => (id, "claim_booked", "total", "credits"),
-                LedgerAccount::Shortfall(id) => (id, "shortfall_booked", "shortfall", "debits"),
+                LedgerAccount::Overdraft(id) => (id, "overdraft_booked", "overdraft", "debits"),
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {
                     continue;
                 }

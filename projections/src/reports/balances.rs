@@ -16,7 +16,7 @@ pub static BALANCES: Projection = Projection {
         Column::object("custody", SIDES, "What wallets hold: debits minus credits."),
         Column::object("clients", SIDES, "What clients are owed: credits minus debits."),
         Column::object(
-            "shortfall",
+            "overdraft",
             SIDES,
             "What clients owe because the blockchain took a deposit back: debits minus credits.",
         ),
@@ -38,7 +38,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         let nothing = json!({ "debits": "0", "credits": "0" });
         rows.insert(json!({
             "asset": asset, "custody": nothing, "clients": nothing,
-            "shortfall": nothing, "fees": nothing,
+            "overdraft": nothing, "fees": nothing,
         }))?;
     }
     rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry)))
@@ -50,7 +50,7 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
         let column = match account {
             LedgerAccount::Custody(_) => "custody",
             LedgerAccount::Client(_) => "clients",
-            LedgerAccount::Shortfall(_) => "shortfall",
+            LedgerAccount::Overdraft(_) => "overdraft",
             LedgerAccount::Fees(_) => "fees",
             // It must be zero after each entry. Without it, debits and credits are equal only if it is.
             LedgerAccount::Clearing => continue,

@@ -33,13 +33,13 @@ pub static POSTINGS: Projection = Projection {
         Column::amount("received", "How much the account got."),
         Column::amount(
             "paid",
-            "How much left the account, without the network's fee. If the client had a shortfall, what the account \
+            "How much left the account, without the network's fee. If the client had an overdraft, what the account \
              receives pays that first.",
         ),
         Column::amount("fee", "How much the account paid to the network."),
         Column::amount("balance", "What the institution owes the client afterwards."),
         Column::amount(
-            "shortfall",
+            "overdraft",
             "What the client owes the institution afterwards, because the blockchain took back a deposit that was \
              spent.",
         ),
@@ -82,7 +82,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     let row = json!({
         "number": happened.number, "account": id, "asset": account.get("asset"), "time": happened.time,
         "received": received, "paid": paid, "fee": fee,
-        "balance": account.get("total"), "shortfall": account.get("shortfall"),
+        "balance": account.get("total"), "overdraft": account.get("overdraft"),
     });
     rows.insert(joined(row, cause))
 }
@@ -128,12 +128,12 @@ impl Turnover {
     fn add_up(entries: &[JournalEntry]) -> Option<Self> {
         let mut sums = Self::default();
         for &JournalEntry { debit, credit, amount, purpose } in entries {
-            // Money that covers a shortfall comes and goes, so the client sees the whole amount that arrived.
-            let covers_shortfall = matches!(credit, LedgerAccount::Shortfall(_));
-            if covers_shortfall || matches!(credit, LedgerAccount::Client(_)) {
+            // Money that covers an overdraft comes and goes, so the client sees the whole amount that arrived.
+            let covers_overdraft = matches!(credit, LedgerAccount::Overdraft(_));
+            if covers_overdraft || matches!(credit, LedgerAccount::Client(_)) {
                 sums.received = sums.received.checked_add(amount)?;
             }
-            if covers_shortfall || matches!(debit, LedgerAccount::Client(_)) {
+            if covers_overdraft || matches!(debit, LedgerAccount::Client(_)) {
                 let sum =
                     if purpose == Purpose::NetworkFee { &mut sums.fee } else { &mut sums.paid };
                 *sum = sum.checked_add(amount)?;

@@ -150,8 +150,8 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
             let claim = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
-            let figures = [claim.total, claim.pending(), claim.available(), claim.shortfall];
-            let columns = ["total", "pending", "available", "shortfall"];
+            let figures = [claim.total, claim.pending(), claim.available(), claim.overdraft];
+            let columns = ["total", "pending", "available", "overdraft"];
             assert_eq!(
                 columns.map(|column| row.text(column).to_owned()),
                 figures.map(|amount| amount.to_string())

@@ -30,7 +30,7 @@ fn postings(projections: &Projections) -> Vec<Row> {
 }
 
 fn figures(posting: &Row) -> [&str; 6] {
-    ["purpose", "received", "paid", "fee", "balance", "shortfall"].map(|name| posting.text(name))
+    ["purpose", "received", "paid", "fee", "balance", "overdraft"].map(|name| posting.text(name))
 }
 
 #[tokio::test]
@@ -93,7 +93,7 @@ async fn each_member_of_a_batch_has_its_own_posting() {
 }
 
 #[tokio::test]
-async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
+async fn an_overdraft_is_paid_by_what_the_account_receives_next() {
     let mut ledger = funded();
     let other = ledger.open_for_another_client(1);
     ledger.book_transfer("trades", &[(LTC.account(), 400_000)], &[(other, 400_000)]);

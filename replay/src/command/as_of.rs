@@ -92,7 +92,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         Some(json!({
             "account": id, "client": claim.client, "asset": claim.asset, "total": claim.total,
             "pending": claim.pending(), "available": claim.available(),
-            "shortfall": claim.shortfall, "holds": claim.holds,
+            "overdraft": claim.overdraft, "holds": claim.holds,
         }))
     });
     let ledger = verifier.books().accounts().map(
@@ -156,13 +156,13 @@ fn print_balances(verifier: &Verifier) {
         let Ok(claim) = account.active() else { continue };
         let quantity = |amount| tokens.quantity(amount, claim.asset);
         print_line(&format!(
-            "  {id} of client {} on {}: {}, pending {}, available {}, shortfall {}",
+            "  {id} of client {} on {}: {}, pending {}, available {}, overdraft {}",
             claim.client,
             claim.asset.network(),
             quantity(claim.total),
             quantity(claim.pending()),
             quantity(claim.available()),
-            quantity(claim.shortfall)
+            quantity(claim.overdraft)
         ));
         for (transfer, amount) in &claim.holds {
             print_line(&format!("    hold of {} for transfer {transfer}", quantity(*amount)));

@@ -18,11 +18,11 @@ use strongroom_commands::{
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
     moves::Moves,
+    overdrafts::Overdrafts,
     prices::Prices,
     proof::Proofs,
     reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
     reserves::{Comparisons, Epochs},
-    shortfalls::Shortfalls,
     signers::{HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
     worker::{StepError, Worker},
@@ -91,7 +91,7 @@ pub(super) fn start(
     });
     worker.start(SignerHealth(signers.clone()));
     worker.start(Clearances(bus.clone()));
-    worker.start(Shortfalls(bus.clone()));
+    worker.start(Overdrafts(bus.clone()));
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));
     }

@@ -34,11 +34,11 @@ static EXPORTED: &[(&Projection, &str)] = &[
     ),
     (
         &POSTINGS,
-        "time client_label asset received paid fee balance shortfall purpose reference deposit transaction proposal \
+        "time client_label asset received paid fee balance overdraft purpose reference deposit transaction proposal \
          account",
     ),
     (&CLIENTS, "label totals status class review_by created_at client"),
-    (&ACCOUNTS, "client_label label asset total pending available shortfall client account"),
+    (&ACCOUNTS, "client_label label asset total pending available overdraft client account"),
     (&WALLETS, "label network tier holdings created_at wallet"),
     (&DESTINATIONS, "label network address listed added_at payment_count paid"),
 ];

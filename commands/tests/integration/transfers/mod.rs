@@ -3,7 +3,7 @@
 
 mod clearances;
 mod expiry;
+mod overdrafts;
 mod planning;
 mod restart;
-mod shortfalls;
 mod signing_failed;

@@ -163,12 +163,12 @@ impl BookedSums {
             take(state, account, sum, cause.clone(), now)?;
         }
         for (&account, &sum) in &given {
-            // A credit covers a shortfall first, so two credits would both cover the same one.
+            // A credit covers an overdraft first, so two credits would both cover the same one.
             if self.given.contains_key(&account)
-                && !state.active_account(account)?.shortfall.is_zero()
+                && !state.active_account(account)?.overdraft.is_zero()
             {
                 return invalid(format!(
-                    "an earlier book transfer covers the shortfall of {account}"
+                    "an earlier book transfer covers the overdraft of {account}"
                 ));
             }
             give(state, account, sum, cause.clone())?;

@@ -118,8 +118,8 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
         let Ok(claim) = account.active() else { continue };
         let figures =
             describe_balance(&claim.asset, &claim.total, &claim.pending(), &claim.available());
-        rows.insert(format!("account {id}"), format!("{figures}, shortfall {}", claim.shortfall));
-        for part in ["claim", "shortfall"] {
+        rows.insert(format!("account {id}"), format!("{figures}, overdraft {}", claim.overdraft));
+        for part in ["claim", "overdraft"] {
             rows.insert(format!("{part} of account {id}"), describe_totals(Totals::default()));
         }
         for (transfer, amount) in &claim.holds {
@@ -132,7 +132,7 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     for (asset, account, totals) in verifier.books().accounts() {
         let subject = match account {
             LedgerAccount::Client(id) => format!("claim of account {id}"),
-            LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
+            LedgerAccount::Overdraft(id) => format!("overdraft of account {id}"),
             LedgerAccount::Custody(id) => format!("{asset} in custody of wallet {id}"),
             LedgerAccount::Fees(id) => format!("fees of wallet {id}"),
             // No report has it, because it is zero after each entry.
@@ -168,14 +168,14 @@ fn describe_totals(totals: Totals) -> String {
 impl StateComparison {
     fn check_all(&mut self, view: &View<'_>) -> Result<(), QueryError> {
         view.each(&ACCOUNTS, |row| {
-            let [asset, total, pending, available, shortfall] =
-                ["asset", "total", "pending", "available", "shortfall"].map(|name| row.text(name));
+            let [asset, total, pending, available, overdraft] =
+                ["asset", "total", "pending", "available", "overdraft"].map(|name| row.text(name));
             let figures = describe_balance(&asset, &total, &pending, &available);
             let account = row.text("account");
-            self.check(format!("account {account}"), format!("{figures}, shortfall {shortfall}"));
+            self.check(format!("account {account}"), format!("{figures}, overdraft {overdraft}"));
             self.check(format!("claim of account {account}"), booked_totals(row, "claim_booked")?);
-            let booked_shortfall = booked_totals(row, "shortfall_booked")?;
-            self.check(format!("shortfall of account {account}"), booked_shortfall);
+            let booked_overdraft = booked_totals(row, "overdraft_booked")?;
+            self.check(format!("overdraft of account {account}"), booked_overdraft);
             Ok(())
         })?;
         view.each(&HOLDS, |row| {

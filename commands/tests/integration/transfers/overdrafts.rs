@@ -1,17 +1,17 @@
-//! A reorganisation can take back a deposit that its client has spent. The job `shortfalls` raises an alarm while the
+//! A reorganisation can take back a deposit that its client has spent. The job `overdrafts` raises an alarm while the
 //! client owes money.
 
-use strongroom_commands::shortfalls::Shortfalls;
+use strongroom_commands::overdrafts::Overdrafts;
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{Command, DepositId, Network};
 use strongroom_domain_testkit::commands::txid;
 
 #[tokio::test]
-async fn a_shortfall_raises_an_alarm_until_a_deposit_covers_it() {
+async fn an_overdraft_raises_an_alarm_until_a_deposit_covers_it() {
     let bus = initialized_bus().await;
     let wallet = bus.funded_wallet(Network::ETHEREUM_DEV, &[1_000]).await;
-    let job = Shortfalls(bus.clone());
+    let job = Overdrafts(bus.clone());
     // A payment and its fee hold 800.
     bus.withdraw(&wallet, 700, 100).await;
     assert!(job.items().is_empty());

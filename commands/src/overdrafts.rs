@@ -8,10 +8,10 @@ use crate::{
 use strongroom_domain::{AccountId, Stream, governance::Role};
 
 /// The job. Its items are the accounts that owe us something.
-pub struct Shortfalls(pub Bus);
+pub struct Overdrafts(pub Bus);
 
-impl Job for Shortfalls {
-    const NAME: &'static str = "shortfalls";
+impl Job for Overdrafts {
+    const NAME: &'static str = "overdrafts";
     type Item = AccountId;
     type Scratch = ();
 
@@ -33,7 +33,7 @@ impl Job for Shortfalls {
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {
         let owed = self.0.read(|state| {
             let claim = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
-            Some((claim.client, state.tokens().quantity(claim.shortfall, claim.asset)))
+            Some((claim.client, state.tokens().quantity(claim.overdraft, claim.asset)))
         });
         let Some((client, quantity)) = owed else { return Ok(Next::Done) };
         let reason = format!(

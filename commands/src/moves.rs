@@ -1,6 +1,6 @@
 //! Moves funds that need no approval because they stay in our wallets: from clients' addresses to
 //! the wallet's own, gas to clients' addresses, many small UTXOs into one, everything in a wallet
-//! that was given up to its successor, and what is above a ceiling to a colder wallet.
+//! that was given up to its successor, and what is above a max balance to a colder wallet.
 //!
 //! Nobody approves a single move, so whoever steals the server could spend a wallet on fees. Therefore signers accept a
 //! move only if it is worth its fee: of the network's native asset 20 times as much must arrive, and for each token the
@@ -33,7 +33,7 @@ mod tests;
 mod tiers;
 
 /// The job. Its items are wallets that were given up, hold something at clients' addresses, have too many UTXOs, or
-/// have too much or too little by their ceilings.
+/// have too much or too little by their max balances.
 ///
 /// | the log shows | the step |
 /// |---|---|
@@ -41,7 +41,7 @@ mod tiers;
 /// | funds that are worth a move at today's fees | `RequestMove`, which the job `transfers` carries out |
 /// | a token at a client's address that lacks the gas for that | `RequestMove` of gas, once for each deposit |
 /// | a token whose contract would reject the move | request another move. Ask the node again after an hour |
-/// | a wallet above its ceiling | `RequestMove` to its colder wallet |
+/// | a wallet above its max balance | `RequestMove` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
 /// | the successor has no address for what it gets | `DeriveAddress` |
 /// | such funds, but a move costs more than is approved, or nothing is there to pay for it | wait, with an alarm |

@@ -27,7 +27,7 @@ const RECENT_POLICIES: u32 = 4;
 const TOPICS: [(&str, &[&str]); 4] = [
     ("Who must approve a withdrawal", &["tiers", "approvals", "maker-not-checker"]),
     ("Where money can go", &["permit", "forbid", "allowlist", "own-wallets", "cleared"]),
-    ("How much", &["velocity", "book-velocity", "max-fee", "wallet-ceiling"]),
+    ("How much", &["velocity", "book-velocity", "max-fee", "max-balance"]),
     ("When", &["hours", "delay"]),
 ];
 const OTHER_RULES: &str = "Other rules";

@@ -9,7 +9,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Amount, Asset, Network, Timestamp, Tokens, WalletId, ceiling_of, freeze::FreezeScope,
+    Amount, Asset, Network, Timestamp, Tokens, WalletId, freeze::FreezeScope, max_balance_of,
 };
 use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
 use strongroom_rpc::Liquidity;
@@ -111,7 +111,7 @@ fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, Failure> {
     Ok(booked.into_iter().map(|holding| (holding.asset, held(holding.custody))).collect())
 }
 
-/// Returns `true` if the wallet holds less of an asset than the policy's ceiling calls low.
+/// Returns `true` if the wallet holds less of an asset than the policy's max balance calls low.
 fn runs_low(context: &PageContext, row: &Row) -> Result<bool, Failure> {
     let id: WalletId = row.read("wallet")?;
     let network: Network = row.read("network")?;
@@ -120,7 +120,10 @@ fn runs_low(context: &PageContext, row: &Row) -> Result<bool, Failure> {
     amounts.extend(holdings(row)?);
     let is_low = context.state(|state| {
         amounts.iter().any(|(asset, held)| {
-            ceiling_of(state, id, *asset).ok().flatten().is_some_and(|ceiling| *held < ceiling.low)
+            max_balance_of(state, id, *asset)
+                .ok()
+                .flatten()
+                .is_some_and(|max_balance| *held < max_balance.low)
         })
     });
     Ok(is_low && row.get("successor").is_null())

@@ -110,12 +110,12 @@ pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, granted_call};
 pub use decision::{
-    ClearanceStatus, MoveLimits, awaits_observer, can_answer, can_credit, ceiling_of,
-    check_batchable, check_deposit_observed, check_frozen, check_label, check_programs,
-    check_request_frozen, check_trusted, checks_of, clearance_status, credited_account, decide,
-    fact_content, form_batch, is_being_refilled, is_excess_moving, is_from_unrecorded_payment,
-    is_proposal_void, judge, max_cancellation_fee, missing_observers, newest_answer, next_path,
-    node_room, objection, planned_change, proposal_context, restoring_change,
+    ClearanceStatus, MoveLimits, awaits_observer, can_answer, can_credit, check_batchable,
+    check_deposit_observed, check_frozen, check_label, check_programs, check_request_frozen,
+    check_trusted, checks_of, clearance_status, credited_account, decide, fact_content, form_batch,
+    is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,
+    max_balance_of, max_cancellation_fee, missing_observers, newest_answer, next_path, node_room,
+    objection, planned_change, proposal_context, restoring_change,
 };
 pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use event::{DecodeError, Event};

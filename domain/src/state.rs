@@ -106,7 +106,7 @@ pub struct State {
     pub(crate) unsettled: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
     /// The deposits that wait for compliance, so that nobody has to search for them.
     pub checked_deposits: BTreeSet<DepositId>,
-    /// Deposits at the institution's own nodes that are not credited yet, because they count towards its ceiling.
+    /// Deposits at the institution's own nodes that are not credited yet, because they count towards its max balance.
     pub(crate) arriving: BTreeSet<DepositId>,
     pub keys: BTreeMap<KeyId, Key>,
     pub signers: BTreeMap<SignerId, Signer>,

@@ -20,8 +20,8 @@ use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     key::{KeyScheme as Kept, Protocol},
     policy::{
-        Approvals, GasStation, Label, MaxFee, OwnNode, Policy, PolicyRule, Requirement, RuleEffect,
-        Scope, WalletCeiling,
+        Approvals, GasStation, Label, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, Requirement,
+        RuleEffect, Scope,
     },
     wallet::Tier,
 };
@@ -345,10 +345,10 @@ impl Desk {
         let max = Amount::new(LightningNetwork::CAPACITY);
         let colder = cover.wallet.parse().expect("an id");
         let asset = network.native_asset();
-        let ceiling = WalletCeiling { asset, max, keep: max, low: Amount::ZERO, colder };
-        let id = Label::try_from("ceiling-of-node".to_owned()).expect("a label");
+        let max_balance = MaxBalance { asset, max, keep: max, low: Amount::ZERO, colder };
+        let id = Label::try_from("max-balance-of-node".to_owned()).expect("a label");
         let scope = Scope { networks: [network].into(), ..Scope::default() };
-        policy.rules.push(PolicyRule { id, scope, demand: ceiling.into() });
+        policy.rules.push(PolicyRule { id, scope, demand: max_balance.into() });
         self.enact(json!(policy));
     }
 
@@ -359,9 +359,9 @@ impl Desk {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
-        let demand = RuleEffect::from(WalletCeiling { asset, max, keep, low, colder });
+        let demand = RuleEffect::from(MaxBalance { asset, max, keep, low, colder });
         let wallets = [hot.wallet.parse().expect("an id")].into();
-        let id = Label::try_from("ceiling".to_owned()).expect("a label");
+        let id = Label::try_from("max-balance".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, demand });
         self.enact(json!(policy));
     }

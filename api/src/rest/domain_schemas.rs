@@ -147,7 +147,7 @@ mod tests {
         compare::<policy::Hours>("HoursRule");
         compare::<policy::Delay>("DelayRule");
         compare::<policy::MaxFee>("MaxFeeRule");
-        compare::<policy::WalletCeiling>("WalletCeilingRule");
+        compare::<policy::MaxBalance>("MaxBalanceRule");
         compare::<policy::Cleared>("ClearedRule");
         compare::<policy::Compromise>("CompromiseRule");
         let tiers = &SCHEMAS["RuleScope"]["properties"]["wallet_tiers"]["items"];

@@ -10,7 +10,7 @@ use strongroom_domain::{
     AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
     governance::{GovernanceEvent, Initialized},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
-    policy::{GasStation, WalletCeiling},
+    policy::{GasStation, MaxBalance},
     transfer::{AttemptAuthorised, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
@@ -83,9 +83,9 @@ fn running_low() -> State {
     let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
-    let ceiling = WalletCeiling { asset: COINS, max, keep, low, colder: NEW };
+    let max_balance = MaxBalance { asset: COINS, max, keep, low, colder: NEW };
     let mut policy = policy_for(Vec::new(), []);
-    policy.rules.push(rule("ceiling", ceiling));
+    policy.rules.push(rule("max-balance", max_balance));
     let account = AccountId(Uuid::from_u128(8));
     let max_fee = Amount::new(1_000);
     policy

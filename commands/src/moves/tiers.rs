@@ -1,4 +1,4 @@
-//! Moves funds between hot, warm and cold wallets. A wallet's ceiling has three amounts: if it has more than `max`,
+//! Moves funds between hot, warm and cold wallets. A wallet's `max-balance` rule has three amounts: if it has more than `max`,
 //! the server sends what is above `keep` to its colder wallet. If it has less than `low`, the server asks the colder
 //! wallet's quorum for a refill up to `keep`.
 
@@ -12,10 +12,9 @@ use crate::worker::{Wait, after};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, MoveLimits, ProposalId, Refusal, State, WalletId,
-    ceiling_of,
     governance::Role,
-    is_being_refilled, is_excess_moving, max_move_cost,
-    policy::{RuleEffect, WalletCeiling},
+    is_being_refilled, is_excess_moving, max_balance_of, max_move_cost,
+    policy::{MaxBalance, RuleEffect},
     wallet::{ActiveWallet, Funds, OutPoint, Utxo},
 };
 
@@ -27,22 +26,22 @@ pub(super) fn is_out_of_range(state: &State, wallet: WalletId, holding: &ActiveW
 /// Returns the assets of which a wallet has too much or too little.
 fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> BTreeSet<Asset> {
     let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
-    // A wallet on our own Lightning node has a ceiling only to limit what the node may get.
+    // A wallet on our own Lightning node has a max balance only to limit what the node may get.
     if holding.network.has_own_node() {
         return BTreeSet::new();
     }
-    // The wallet may have nothing yet of an asset that has a ceiling.
+    // The wallet may have nothing yet of an asset that has a max balance.
     let named = governance.policy.rules.iter().filter_map(|rule| {
-        let RuleEffect::WalletCeiling(ceiling) = &rule.demand else { return None };
-        Some(ceiling.asset).filter(|asset| holding.network.holds(*asset))
+        let RuleEffect::MaxBalance(max_balance) = &rule.demand else { return None };
+        Some(max_balance.asset).filter(|asset| holding.network.holds(*asset))
     });
     let mut assets = holding.funds.assets(holding.network.native_asset());
     assets.extend(named);
     assets.retain(|asset| {
-        governance.policy.ceiling(wallet, (holding.network, holding.tier), *asset).is_some_and(
-            |ceiling| {
-                let is_low = holding.funds.total(*asset) < ceiling.low;
-                holding.funds.free(*asset) > ceiling.max
+        governance.policy.max_balance(wallet, (holding.network, holding.tier), *asset).is_some_and(
+            |max_balance| {
+                let is_low = holding.funds.total(*asset) < max_balance.low;
+                holding.funds.free(*asset) > max_balance.max
                     || (is_low && !is_being_refilled(state, wallet, *asset))
             },
         )
@@ -50,7 +49,7 @@ fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) 
     assets
 }
 
-/// Decides the next step that a wallet's ceilings need. `None` if they need none.
+/// Decides the next step that a wallet's max balances need. `None` if they need none.
 pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
     if input.holding.rotation.is_some() {
         return Ok(None);
@@ -68,23 +67,23 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
 
 fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, Refusal> {
     let StepInput { state, wallet, holding, now, memory, .. } = *input;
-    let ceiling = ceiling_of(state, wallet, asset);
+    let max_balance = max_balance_of(state, wallet, asset);
     let limits = MoveLimits::for_wallet(state, wallet, now);
-    let (ceiling, limits) = match (ceiling, limits) {
-        (Ok(Some(ceiling)), Ok(limits)) => (ceiling, limits),
+    let (max_balance, limits) = match (max_balance, limits) {
+        (Ok(Some(max_balance)), Ok(limits)) => (max_balance, limits),
         (Ok(None), _) => return Ok(None),
         (Err(refusal), _) | (_, Err(refusal)) => {
-            let reason = format!("the wallet's ceiling has no effect: {}", refusal.reason);
+            let reason = format!("the wallet's max balance has no effect: {}", refusal.reason);
             let action = "propose a policy that names a colder wallet and a gas station";
             return Ok(Some(Step::Wait(Wait::new(reason).alarm(Role::Compliance, action))));
         }
     };
-    if holding.funds.free(asset) > ceiling.max {
+    if holding.funds.free(asset) > max_balance.max {
         if memory.rejected.contains(asset, AddressPath::OWN) {
             return Ok(Some(Step::Wait(Wait::new("a token that can't leave it now"))));
         }
-        let limits = MoveLimits { to: ceiling.colder, ..limits };
-        return move_excess(input, &ceiling, &limits).map(Some);
+        let limits = MoveLimits { to: max_balance.colder, ..limits };
+        return move_excess(input, &max_balance, &limits).map(Some);
     }
     let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
     if let Some(next_refill) = next_refill.filter(|next_refill| now < *next_refill) {
@@ -92,22 +91,22 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         let action = "approve a refill, or propose a policy in which the wallet keeps more";
         return Ok(Some(Step::Wait(wait.alarm(Role::Initiator, action))));
     }
-    request_refill(input, &ceiling, &limits).map(Some)
+    request_refill(input, &max_balance, &limits).map(Some)
 }
 
 fn move_excess(
     input: &StepInput<'_>,
-    ceiling: &WalletCeiling,
+    max_balance: &MaxBalance,
     limits: &MoveLimits,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, holding: from, .. } = *input;
-    let asset = ceiling.asset;
-    if is_excess_moving(state, wallet, ceiling) {
+    let asset = max_balance.asset;
+    if is_excess_moving(state, wallet, max_balance) {
         return Ok(Step::Wait(Wait::new("a move to the colder wallet that is not over")));
     }
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
-    let excess = from.funds.free(asset).checked_sub(ceiling.keep).unwrap_or_default();
+    let excess = from.funds.free(asset).checked_sub(max_balance.keep).unwrap_or_default();
     let (coins, amount) = match &from.funds {
         Funds::Coins(coins) => {
             let largest = coins.free.largest_first().take(MAX_CANDIDATES);
@@ -118,7 +117,7 @@ fn move_excess(
         Funds::Balance(_) => (Vec::new(), excess),
     };
     if amount.is_zero() {
-        return Ok(Step::Wait(Wait::new("what is above the ceiling is in UTXOs with tokens")));
+        return Ok(Step::Wait(Wait::new("what is above the max balance is in UTXOs with tokens")));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
@@ -152,7 +151,7 @@ fn take_coins<'a>(
 
 fn request_refill(
     input: &StepInput<'_>,
-    ceiling: &WalletCeiling,
+    max_balance: &MaxBalance,
     limits: &MoveLimits,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, holding: to, transfer, now, .. } = *input;
@@ -160,7 +159,7 @@ fn request_refill(
     let Some((destination, _)) = to.address_at(path) else {
         return derive_address(state, to, wallet, path);
     };
-    let WalletCeiling { asset, keep, colder, .. } = *ceiling;
+    let MaxBalance { asset, keep, colder, .. } = *max_balance;
     let from = holding(state, colder)?;
     let fee_reserve = if asset.is_native() { limits.max_fee } else { Amount::ZERO };
     let available = from.funds.free(asset).checked_sub(fee_reserve).unwrap_or_default();
@@ -168,7 +167,7 @@ fn request_refill(
     let amount = missing.min(available);
     if amount.is_zero() {
         let reason = format!("it runs low, and wallet {colder} has nothing to refill it with");
-        let action = "pay more into our wallets, or propose a policy with other ceilings";
+        let action = "pay more into our wallets, or propose a policy with other max balances";
         return Ok(Step::Wait(Wait::new(reason).alarm(Role::Initiator, action)));
     }
     let intent = Intent { wallet: colder, ..own_intent(input, limits, asset, amount, destination) };

@@ -8,7 +8,6 @@
 mod accounts;
 pub(crate) mod batch;
 pub(crate) mod calls;
-mod ceiling;
 mod ceremony;
 pub(crate) mod clearance;
 pub(crate) mod clients;
@@ -20,6 +19,7 @@ pub(crate) mod holds;
 mod key_backup;
 mod key_change;
 pub(crate) mod labels;
+mod max_balance;
 mod moves;
 pub(crate) mod observers;
 pub(crate) mod own_node;
@@ -39,13 +39,13 @@ mod wallets;
 
 pub use accounts::{can_credit, credited_account};
 pub use batch::{check_batchable, form_batch};
-pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
 pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
+pub use max_balance::{is_being_refilled, is_excess_moving, max_balance_of};
 pub use moves::MoveLimits;
 pub(crate) use moves::{check_allowed, check_receiver};
 pub use observers::{
@@ -165,7 +165,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::RequestRefill { intent, to, proposal, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker: PersonId::SERVER, expires_at };
-            ceiling::refill(state, &intent, to, new_proposal, now)
+            max_balance::refill(state, &intent, to, new_proposal, now)
         }
         C::AnswerProposal { proposal, answer, approver, key, evidence } => {
             let signed = SignedAnswer { answer, approver, key, evidence };

@@ -2,7 +2,7 @@
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
-use super::{DecisionResult, Events, calls, ceiling, freeze, holds, own_node, wallets};
+use super::{DecisionResult, Events, calls, freeze, holds, max_balance, own_node, wallets};
 use crate::{
     AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
     Intent, Network, ProposalId, Refusal, State, Timestamp, WalletId,
@@ -144,7 +144,7 @@ fn check_destination(
     limits: &MoveLimits,
 ) -> Result<(), Refusal> {
     let collecting_wallet = if goes_to_colder(requested) {
-        ceiling::check_excess(state, requested)?;
+        max_balance::check_excess(state, requested)?;
         requested.internal.to
     } else {
         limits.to
@@ -166,7 +166,7 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
     state.key(to.key).active().map(drop).map_err(unusable)
 }
 
-/// Whether it brings what is above a ceiling to a colder wallet. The rest of its UTXOs returns.
+/// Whether it brings what is above a max balance to a colder wallet. The rest of its UTXOs returns.
 fn goes_to_colder(requested: &MoveRequested) -> bool {
     requested.internal.rotation.is_none() && requested.internal.to != requested.intent.wallet
 }
@@ -289,8 +289,8 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
         return state.active_wallet(intent.wallet)?.rotation().map(drop);
     }
     if internal.to != intent.wallet {
-        let ceiling = ceiling::ceiling_of(state, intent.wallet, intent.asset)?;
-        if ceiling.is_none_or(|ceiling| ceiling.colder != internal.to) {
+        let max_balance = max_balance::max_balance_of(state, intent.wallet, intent.asset)?;
+        if max_balance.is_none_or(|max_balance| max_balance.colder != internal.to) {
             return refuse(format!("the policy in force sends nothing to wallet {}", internal.to));
         }
     }

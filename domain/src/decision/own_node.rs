@@ -1,6 +1,6 @@
 //! Limits for the institution's own Lightning node: how much it may have, and with whom it may open channels.
 //!
-//! Its money is the institution's own, up to a ceiling, so clients' bitcoin is never in a channel. A deposit over
+//! Its money is the institution's own, up to a max balance, so clients' bitcoin is never in a channel. A deposit over
 //! Lightning is covered by bitcoin that the institution has elsewhere.
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     wallet::{ActiveWallet, OutPoint},
 };
 
-/// Leaves only the wallet's ceiling as a limit.
+/// Leaves only the wallet's max balance as a limit.
 const UNLIMITED: Amount = Amount::MAX;
 
 /// The policy's gas station of a network, and what it says about the institution's node there.
@@ -25,7 +25,7 @@ fn node_rules(state: &State, network: Network) -> Result<(&GasStation, &OwnNode)
     })
 }
 
-/// How much more the wallet's node may get for clients: up to its ceiling, and up to what the institution itself
+/// How much more the wallet's node may get for clients: up to its max balance, and up to what the institution itself
 /// has.
 pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     let network = state.active_wallet(id)?.network;
@@ -34,16 +34,16 @@ pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
     room_up_to(state, id, own)
 }
 
-/// How much more the node may get until it has `limit`, or as much as the wallet's ceiling allows.
+/// How much more the node may get until it has `limit`, or as much as the wallet's max balance allows.
 fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
     let holding = state.active_wallet(id)?;
     let asset = holding.network.native_asset();
     let policy = state.policy()?;
-    let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset) else {
+    let Some(max_balance) = policy.max_balance(id, (holding.network, holding.tier), asset) else {
         return ErrorCode::OwnNode
-            .refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
+            .refuse(format!("the policy has no `max-balance` for wallet {id}"));
     };
-    let room = limit.min(ceiling.max).checked_sub(node_balance(state, holding.network));
+    let room = limit.min(max_balance.max).checked_sub(node_balance(state, holding.network));
     Ok(room.unwrap_or(Amount::ZERO))
 }
 
@@ -95,7 +95,7 @@ pub(super) fn check_owner(
     ))
 }
 
-/// Refuses a deposit above the ceiling, because a compromised gate could report it. A quorum can raise the ceiling.
+/// Refuses a deposit above the max balance, because a compromised gate could report it. A quorum can raise the max balance.
 pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     check_inflow(state, seen.wallet, seen.account, seen.amount)
 }
@@ -138,7 +138,7 @@ fn check_inflow(
         return Ok(());
     }
     let (gas_station, _) = node_rules(state, network)?;
-    // The institution's own deposits need no cover, so only the ceiling limits them.
+    // The institution's own deposits need no cover, so only the max balance limits them.
     let room = if gas_station.account == account {
         room_up_to(state, wallet, UNLIMITED)
     } else {
@@ -149,7 +149,7 @@ fn check_inflow(
     }
     ErrorCode::OwnNode.refuse(format!(
         "the node may get {room} more, not {amount}: if the node itself shows this payment, ask a quorum to raise \
-         the ceiling"
+         the max balance"
     ))
 }
 
@@ -218,8 +218,8 @@ fn room_for_refill(
     let coming = refills_under_way(state, network, node_address);
     let mut least: Option<Amount> = None;
     for (id, _) in wallets_on(state, network) {
-        let below_ceiling = room_up_to(state, id, UNLIMITED)?.checked_sub(coming);
-        let room = node_room(state, id)?.min(below_ceiling.unwrap_or(Amount::ZERO));
+        let below_max_balance = room_up_to(state, id, UNLIMITED)?.checked_sub(coming);
+        let room = node_room(state, id)?.min(below_max_balance.unwrap_or(Amount::ZERO));
         least = Some(least.map_or(room, |least| least.min(room)));
     }
     Ok(least.unwrap_or(Amount::ZERO))

@@ -1,6 +1,6 @@
 //! Internal moves. They pay nobody, so nobody approves them one by one. A wallet collects deposits
 //! from its clients' addresses, sends gas there, and joins small UTXOs. The successor of a rotated
-//! wallet takes everything, and a colder wallet what is above a ceiling. Only refills of a warmer
+//! wallet takes everything, and a colder wallet what is above a max balance. Only refills of a warmer
 //! wallet are approved like payments.
 //!
 //! On Lightning, a move opens or closes a channel. The money stays with the wallet's own node, so the

@@ -161,7 +161,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         failed,
         crate::clearances::ended(),
         crate::clients::lowered(),
-        crate::ceilings::refilled(),
+        crate::max_balances::refilled(),
         crate::reserves::scheduled(),
         crate::lightning::paid(),
         crate::clients::admitted(),

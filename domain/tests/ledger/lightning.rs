@@ -1,7 +1,7 @@
 //! The institution's own Lightning node: what it may have, with whom it opens channels, and which invoices it pays.
 //!
 //! No client's bitcoin is ever in a channel. The institution refills the node with its own money, up to
-//! a ceiling. A client's deposit over Lightning is covered by bitcoin that the institution has
+//! a max balance. A client's deposit over Lightning is covered by bitcoin that the institution has
 //! elsewhere, so it can't take that out.
 
 use crate::{
@@ -25,8 +25,8 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::{
-        Approvals, Destination, GasStation, LimitPer, MaxFee, OwnNode, PolicyRule, RuleEffect,
-        Scope, Velocity, VelocityLimit, WalletCeiling,
+        Approvals, Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, PolicyRule,
+        RuleEffect, Scope, Velocity, VelocityLimit,
     },
     proposal::{CreditDifference, Subject},
     reconciliation::{DifferenceFound, DifferenceKind},
@@ -52,7 +52,7 @@ const FUNDING: &str = "bcrt1qnode";
 const EXCHANGE: &str = "bcrt1qexchange";
 const PEER: &str = "03peer";
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
-const CEILING: u128 = 500_000;
+const MAX_BALANCE: u128 = 500_000;
 /// The number of a deposit in the highest possible block. Other Lightning deposits are finalized when they are credited.
 const NEVER_FINAL: u8 = 6;
 
@@ -123,8 +123,8 @@ fn rule_the_node(ledger: &mut TestLedger) {
             policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
         }
         policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
-        let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: VAULT };
+        let [max, keep, low] = [MAX_BALANCE, MAX_BALANCE, 0].map(Amount::new);
+        let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: VAULT };
         let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(10_000_000) };
         let everything = Scope::default;
         for (id, scope, demand) in [
@@ -139,9 +139,9 @@ fn rule_the_node(ledger: &mut TestLedger) {
                 RuleEffect::MaxFee(MaxFee { asset: BTC, max: Amount::new(10_000) }),
             ),
             (
-                "node-ceiling",
+                "node-max-balance",
                 Scope { wallets: [NODE].into(), ..everything() },
-                RuleEffect::WalletCeiling(ceiling),
+                RuleEffect::MaxBalance(max_balance),
             ),
             (
                 "a-day",
@@ -345,18 +345,18 @@ pub(crate) fn run(steps: Vec<Step>) {
         };
         check_money(&ledger);
         let overdraft = ledger.state.claimed[&BTC].overdraft.units();
-        assert!(node_has(&ledger) + overdraft <= CEILING, "after {step:?}");
+        assert!(node_has(&ledger) + overdraft <= MAX_BALANCE, "after {step:?}");
     }
 }
 
 #[test]
-fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
+fn a_refill_is_our_own_money_and_stays_within_the_max_balance() {
     let mut ledger = book_with_empty_node();
-    for (account, amount) in [(HOUSE, CEILING + 1), (PAYER, 1_000)] {
+    for (account, amount) in [(HOUSE, MAX_BALANCE + 1), (PAYER, 1_000)] {
         let refill = ask(&ledger, 1, pays(1, account, VAULT, FUNDING, amount));
         ledger.refused(refill, ErrorCode::OwnNode);
     }
-    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, CEILING))).unwrap();
+    ledger.execute(ask(&ledger, 1, pays(1, HOUSE, VAULT, FUNDING, MAX_BALANCE))).unwrap();
     let mut ledger = refilled();
     let refill = |amount| ask(&ledger, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
@@ -459,7 +459,7 @@ fn a_node_is_emptied_by_returning_its_money() {
 
 /// A gate can report many at once, before the first is credited.
 #[test]
-fn deposits_count_towards_the_ceiling_before_they_are_credited() {
+fn deposits_count_towards_the_max_balance_before_they_are_credited() {
     let mut ledger = refilled();
     arrive(&mut ledger, 4, PAYER_IN_NODE, 60_000).unwrap();
     let refusal = arrive(&mut ledger, 5, PAYER_IN_NODE, 40_001).unwrap_err();
@@ -469,16 +469,16 @@ fn deposits_count_towards_the_ceiling_before_they_are_credited() {
 
 /// Beyond it, only a quorum can credit them.
 #[test]
-fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
+fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     let mut ledger = refilled();
     let refusal = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
+    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
 
     // The gate reports one balance, at the wallet's own address.
-    let recorded = Amount::new(CEILING);
-    let chain = Amount::new(CEILING + 100_001);
+    let recorded = Amount::new(MAX_BALANCE);
+    let chain = Amount::new(MAX_BALANCE + 100_001);
     let address = Some(address("own"));
     let block = block(5);
     let kind = DifferenceKind::Balance {
@@ -495,7 +495,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     let credit = CreditDifference { difference, amount: Amount::new(100_001) }.into();
     ledger.execute(propose(&ledger, 1, credit)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, CEILING + 100_001));
+    assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(again.rule, ErrorCode::DifferenceState, "it was credited: {again}");
 }
@@ -511,7 +511,7 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
         assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
     }
     receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, CEILING));
+    assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
 }
 
 /// Otherwise a compromised server could invent a deposit, withdraw it on Bitcoin, revert it, and start over.
@@ -530,7 +530,7 @@ fn a_reverted_withdrawal_stays_within_the_max_balance() {
     let mut ledger = paid();
     let undo = Command::ReorganiseTransfer { transfer: transfer(3) };
     ledger.clone().execute(undo.clone()).unwrap();
-    let room = CEILING - node_has(&ledger);
+    let room = MAX_BALANCE - node_has(&ledger);
     receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
     ledger.refused(undo, ErrorCode::OwnNode);
 }

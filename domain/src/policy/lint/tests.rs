@@ -58,7 +58,7 @@ fn a_rule_that_can_never_fire_is_found() {
         (nobody, RuleEffect::Forbid),
         (elsewhere, RuleEffect::Forbid),
         (only(ETH), RuleEffect::Delay(Delay { seconds: 60 })),
-        (only(LTC), ceiling(ETH, 1)),
+        (only(LTC), max_balance(ETH, 1)),
         (only(LTC), RuleEffect::MaxFee(MaxFee { asset: ETH, max: Amount::new(1) })),
     ] {
         let policy = clean([scoped("x-never", scope, demand)]);

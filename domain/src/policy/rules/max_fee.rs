@@ -82,7 +82,7 @@ mod tests {
             let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
             policy_facts(&policy([
                 max_fee("fee", asset, 10),
-                rule("ceiling", ceiling(asset, 10)),
+                rule("max-balance", max_balance(asset, 10)),
                 rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
                 rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
                 scoped("threshold", over, RuleEffect::Forbid),
@@ -90,7 +90,7 @@ mod tests {
         };
         let on_ethereum = sentences(Network::ETHEREUM);
         let on_arbitrum = sentences(Network::ARBITRUM);
-        for id in ["fee", "ceiling", "tiers", "velocity", "threshold"] {
+        for id in ["fee", "max-balance", "tiers", "velocity", "threshold"] {
             let name = format!("rule {id}");
             assert_ne!(on_ethereum[&name], on_arbitrum[&name]);
         }

@@ -9,13 +9,13 @@ mod delay;
 mod forbid;
 mod hours;
 mod maker_not_checker;
+mod max_balance;
 mod max_fee;
 mod on_compromise;
 mod own_wallets;
 mod permit;
 mod tiers;
 mod velocity;
-mod wallet_ceiling;
 
 pub(super) use approvals::{asks_more, check_requirements, is_quorum};
 pub(crate) use book_velocity::BookDebit;
@@ -248,7 +248,7 @@ rules! {
         "hours" = hours::Hours, Policy;
         "delay" = delay::Delay, Policy;
         "max-fee" = max_fee::MaxFee, MaxFee;
-        "wallet-ceiling" = wallet_ceiling::WalletCeiling, Policy;
+        "max-balance" = max_balance::MaxBalance, Policy;
         "cleared" = cleared::Cleared, Policy;
         "compromise" = on_compromise::Compromise, Policy;
     }

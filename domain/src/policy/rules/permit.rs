@@ -82,7 +82,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         }
         // One transfer can't pay more than its wallet may pay over time.
         let is_limited = policy.limits(&rule.scope, Some(asset));
-        if !is_limited && !has_rule(EffectKind::Tiers) && !has_rule(EffectKind::WalletCeiling) {
+        if !is_limited && !has_rule(EffectKind::Tiers) && !has_rule(EffectKind::MaxBalance) {
             reasons.push(format!("no rule{whose} limits how much {asset} one transfer may pay"));
         }
     }

@@ -109,10 +109,10 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
     }
 }
 
-/// A ceiling under which half of `max` stays.
-pub(in crate::policy) fn ceiling(asset: Asset, max: u128) -> RuleEffect {
+/// A max balance under which half of `max` stays.
+pub(in crate::policy) fn max_balance(asset: Asset, max: u128) -> RuleEffect {
     let [max, keep, low] = [max, max.div_ceil(2), 0].map(Amount::new);
-    RuleEffect::WalletCeiling(WalletCeiling { asset, max, keep, low, colder: WalletId(id(40)) })
+    RuleEffect::MaxBalance(MaxBalance { asset, max, keep, low, colder: WalletId(id(40)) })
 }
 
 /// Adds a token with 6 decimals on the Ethereum network.

@@ -64,7 +64,7 @@ fn demand() -> impl Strategy<Value = RuleEffect> {
         2 => (assets(), 5..15_u128).prop_map(|(asset, max)| RuleEffect::MaxFee(MaxFee {
             asset, max: Amount::new(max),
         })),
-        1 => (assets(), 1..200_u128).prop_map(|(asset, max)| ceiling(asset, max)),
+        1 => (assets(), 1..200_u128).prop_map(|(asset, max)| max_balance(asset, max)),
         1 => (1..48_u64).prop_map(|hours| cleared(hours * 3_600)),
         1 => Just(RuleEffect::MakerNotChecker),
         // With these, new kinds are tested too.
@@ -100,16 +100,16 @@ fn scope() -> impl Strategy<Value = Scope> {
     })
 }
 
-/// The scope and the demand of a rule, without what permits and ceilings can't have in their scope.
+/// The scope and the demand of a rule, without what permits and max balances can't have in their scope.
 pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
     (scope(), demand()).prop_map(|(mut scope, demand)| {
         if matches!(
             demand.kind(),
-            EffectKind::Permit | EffectKind::WalletCeiling | EffectKind::BookVelocity
+            EffectKind::Permit | EffectKind::MaxBalance | EffectKind::BookVelocity
         ) {
             scope.over = None;
         }
-        if matches!(demand.kind(), EffectKind::WalletCeiling | EffectKind::BookVelocity) {
+        if matches!(demand.kind(), EffectKind::MaxBalance | EffectKind::BookVelocity) {
             scope.destinations.clear();
         }
         (scope, demand)

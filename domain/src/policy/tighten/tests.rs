@@ -203,21 +203,21 @@ fn a_rule_above_a_value_cannot_be_removed() {
 }
 
 #[test]
-fn a_ceiling_keeps_the_wallet_for_the_rest() {
-    let ceiling = |max, n| {
+fn a_max_balance_keeps_the_wallet_for_the_rest() {
+    let max_balance = |max, n| {
         let [max, keep, low] = [max, 50, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WalletId(id(n)) };
-        policy([rule("z-most", ceiling)])
+        let max_balance = MaxBalance { asset: LTC, max, keep, low, colder: WalletId(id(n)) };
+        policy([rule("z-most", max_balance)])
     };
-    assert_eq!(ceiling(99, 40).tightens(&ceiling(100, 40)), Ok(()));
-    assert!(ceiling(101, 40).tightens(&ceiling(100, 40)).is_err());
-    assert!(ceiling(99, 41).tightens(&ceiling(100, 40)).is_err());
+    assert_eq!(max_balance(99, 40).tightens(&max_balance(100, 40)), Ok(()));
+    assert!(max_balance(101, 40).tightens(&max_balance(100, 40)).is_err());
+    assert!(max_balance(99, 41).tightens(&max_balance(100, 40)).is_err());
 }
 
 /// A stolen server can tighten the policy in an officer's name, and would choose where funds go.
 #[test]
-fn a_new_ceiling_needs_a_quorum_because_it_moves_funds() {
-    assert!(policy([rule("z-most", ceiling(LTC, 100))]).tightens(&policy([])).is_err());
+fn a_new_max_balance_needs_a_quorum_because_it_moves_funds() {
+    assert!(policy([rule("z-most", max_balance(LTC, 100))]).tightens(&policy([])).is_err());
 }
 
 /// A policy, and a change of it as an officer might try it.
@@ -256,8 +256,7 @@ fn shrink(demand: &mut RuleEffect) {
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);
         }
-        RuleEffect::MaxFee(MaxFee { max, .. })
-        | RuleEffect::WalletCeiling(WalletCeiling { max, .. }) => {
+        RuleEffect::MaxFee(MaxFee { max, .. }) | RuleEffect::MaxBalance(MaxBalance { max, .. }) => {
             less(max);
         }
         RuleEffect::Approvals(Approvals { require }) => {

@@ -14,8 +14,8 @@ use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
-    Destination, GasStation, LimitPer, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect, Scope,
-    Velocity, VelocityLimit, WalletCeiling,
+    Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
+    Scope, Velocity, VelocityLimit,
 };
 use strongroom_domain::transfer::{InternalTransfer, Lapsed, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
@@ -45,7 +45,7 @@ const NETWORK: Network = Network::LIGHTNING_REGTEST;
 const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
 /// What the node has, in satoshis.
 const HAS: u128 = 400_000;
-const CEILING: u128 = 500_000;
+const MAX_BALANCE: u128 = 500_000;
 const AMOUNT: u64 = 10_000;
 /// What the node may pay in a day.
 const A_DAY: u64 = 100_000;
@@ -112,7 +112,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
     TestWallet { network, key, id: wallet, account, deposit, public_key, package, signers }
 }
 
-/// Anybody can be paid by an invoice, and the node has a ceiling and one peer.
+/// Anybody can be paid by an invoice, and the node has a max balance and one peer.
 fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
     let anybody = Address::ANY.parse().unwrap();
     for (network, address, name) in
@@ -125,15 +125,15 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
             calls: Vec::new(),
         });
     }
-    let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
-    let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.id };
+    let [max, keep, low] = [MAX_BALANCE, MAX_BALANCE, 0].map(Amount::new);
+    let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: vault.id };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
     for (id, scope, demand) in [
         ("fee-btc", Scope::default(), RuleEffect::MaxFee(MaxFee { asset: BTC, max: MAX_FEE })),
         (
-            "node-ceiling",
+            "node-max-balance",
             Scope { wallets: [node.id].into(), ..Scope::default() },
-            RuleEffect::WalletCeiling(ceiling),
+            RuleEffect::MaxBalance(max_balance),
         ),
         (
             "a-day",
@@ -353,12 +353,12 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
 #[test]
 fn signers_check_each_refill_and_channel_of_the_node() {
     let (mut cluster, node) = start();
-    cluster.rejects("lightning-refill-above-ceiling", |ledger| {
-        let allowed = pays(&node.vault, node.funding.clone(), CEILING - HAS);
+    cluster.rejects("lightning-refill-above-max-balance", |ledger| {
+        let allowed = pays(&node.vault, node.funding.clone(), MAX_BALANCE - HAS);
         let (_, mut command) = request(ledger, allowed);
         let events = ledger.decide(command.clone());
         let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
-        intent.amount = Amount::new(CEILING - HAS + 1);
+        intent.amount = Amount::new(MAX_BALANCE - HAS + 1);
         ledger.force(command, events);
     });
     cluster.rejects("lightning-channel-with-unapproved-peer", |ledger| {

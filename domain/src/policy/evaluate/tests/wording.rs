@@ -29,7 +29,7 @@ fn rules() -> Vec<PolicyRule> {
         rule("k-hours", Hours { days, from_minute: 480, to_minute: 1_080 }),
         rule("l-delay", Delay { seconds: 30 }),
         rule("m-maker", RuleEffect::MakerNotChecker),
-        rule("n-ceiling", ceiling(LTC, 150)),
+        rule("n-max-balance", max_balance(LTC, 150)),
         rule("o-cleared", cleared(3_600)),
         scoped("p-own", to_bank, RuleEffect::OwnWallets),
         scoped("s-over", Scope { over, ..Scope::default() }, RuleEffect::Forbid),

@@ -143,7 +143,7 @@ pub(super) const GROUPS: &[Group] = &[
     group! { "lightning", "What the log says of the institution's Lightning node":
         "lightning-channel-with-unapproved-peer" => Stops(OwnNode), "a channel with a peer that the policy does not name";
         "lightning-channel-that-pays-an-invoice" => Stops(PaymentRequest), "a channel with a peer, which nobody approves, that pays the peer's invoice";
-        "lightning-refill-above-ceiling" => Stops(OwnNode), "more funds than the node may have";
+        "lightning-refill-above-max-balance" => Stops(OwnNode), "more funds than the node may have";
         "lightning-deposit-seen-again" => Stops(OwnNode), "a deposit of 1 satoshi that is reverted, and seen again as 1,000 BTC";
         "lightning-payment-without-its-preimage" => Stops(SignerIntentMismatch), "a payment that is said to be made, without the preimage that proves it";
         "lightning-end-before-its-time" => Stops(TimeLock), "a payment that is said to have come to nothing, less than ten minutes after the end of its last order";

@@ -1,4 +1,4 @@
-//! Ceilings keep most money in colder wallets. A wallet with more than `max` of an asset sends
+//! Max balances keep most money in colder wallets. A wallet with more than `max` of an asset sends
 //! what is above `keep` to a colder wallet. Nobody approves that, because it pays nobody. If the
 //! wallet has less than `low`, the server asks the colder wallet's quorum to refill it up to
 //! `keep`.
@@ -6,7 +6,7 @@
 use super::{DecisionResult, moves, proposal::NewProposal, request};
 use crate::{
     Asset, ErrorCode, Intent, Refusal, State, Timestamp, WalletId,
-    policy::{GasStation, WalletCeiling},
+    policy::{GasStation, MaxBalance},
     transfer::MoveRequested,
     wallet::DerivedAddress,
 };
@@ -15,55 +15,57 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     ErrorCode::InternalMove.refuse(reason)
 }
 
-/// Returns the ceiling of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
-pub fn ceiling_of(
+/// Returns the max balance of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
+pub fn max_balance_of(
     state: &State,
     id: WalletId,
     asset: Asset,
-) -> Result<Option<WalletCeiling>, Refusal> {
+) -> Result<Option<MaxBalance>, Refusal> {
     let holding = state.active_wallet(id)?;
     let policy = state.policy()?;
-    let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset).copied() else {
+    let Some(max_balance) = policy.max_balance(id, (holding.network, holding.tier), asset).copied()
+    else {
         return Ok(None);
     };
     if holding.network.funds().has_utxos() && !asset.is_native() {
         let reason =
-            format!("{asset} can't have a ceiling: tokens move with the coins of their UTXOs");
+            format!("{asset} can't have a max balance: tokens move with the coins of their UTXOs");
         return ErrorCode::WalletTier.refuse(reason);
     }
-    let colder = state.active_wallet(ceiling.colder)?;
+    let colder = state.active_wallet(max_balance.colder)?;
     if colder.tier > holding.tier && colder.network == holding.network {
-        return Ok(Some(ceiling));
+        return Ok(Some(max_balance));
     }
     let reason = format!(
         "the policy sends what wallet {id} has too much to wallet {}, which is not colder, or on \
          another network",
-        ceiling.colder
+        max_balance.colder
     );
     ErrorCode::WalletTier.refuse(reason)
 }
 
 /// Whether a move of this asset from the wallet to its colder one is already under way.
-pub fn is_excess_moving(state: &State, id: WalletId, ceiling: &WalletCeiling) -> bool {
+pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
     state.transfers_from(id).any(|(_, request)| {
-        request.internal.as_ref().is_some_and(|internal| internal.to == ceiling.colder)
-            && request.intent.asset == ceiling.asset
+        request.internal.as_ref().is_some_and(|internal| internal.to == max_balance.colder)
+            && request.intent.asset == max_balance.asset
     })
 }
 
-/// Checks that a move brings only what is above the wallet's ceiling to its colder wallet. A second one
+/// Checks that a move brings only what is above the wallet's max balance to its colder wallet. A second one
 /// must wait until the first is over, because its funds may not be reserved yet.
 pub(super) fn check_excess(state: &State, requested: &MoveRequested) -> Result<(), Refusal> {
     let MoveRequested { intent, internal } = requested;
-    let ceiling = ceiling_of(state, intent.wallet, intent.asset)?;
-    let Some(ceiling) = ceiling.filter(|ceiling| ceiling.colder == internal.to) else {
+    let max_balance = max_balance_of(state, intent.wallet, intent.asset)?;
+    let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == internal.to)
+    else {
         return refuse(format!("the policy sends nothing from there to wallet {}", internal.to));
     };
-    if is_excess_moving(state, intent.wallet, &ceiling) {
+    if is_excess_moving(state, intent.wallet, &max_balance) {
         return refuse("another move to the colder wallet is not over");
     }
     let free = state.active_wallet(intent.wallet)?.funds.free(intent.asset);
-    let WalletCeiling { max, keep, .. } = ceiling;
+    let MaxBalance { max, keep, .. } = max_balance;
     if free > max && free.checked_sub(intent.amount).is_some_and(|left| left >= keep) {
         return Ok(());
     }
@@ -94,16 +96,17 @@ pub(super) fn refill(
     let holding = state.active_wallet(to)?;
     holding.check_not_rotated()?;
     moves::check_receiver(state, holding)?;
-    let ceiling = ceiling_of(state, to, intent.asset)?;
-    let Some(ceiling) = ceiling.filter(|ceiling| ceiling.colder == intent.wallet) else {
+    let max_balance = max_balance_of(state, to, intent.asset)?;
+    let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == intent.wallet)
+    else {
         return refuse(format!("the policy doesn't refill wallet {to} from there"));
     };
     let balance = holding.funds.total(intent.asset);
-    let missing = ceiling.keep.saturating_sub(balance);
-    if balance >= ceiling.low || intent.amount > missing {
+    let missing = max_balance.keep.saturating_sub(balance);
+    if balance >= max_balance.low || intent.amount > missing {
         return refuse(format!(
             "wallet {to} has {balance}: it is refilled below {}, and up to {}",
-            ceiling.low, ceiling.keep
+            max_balance.low, max_balance.keep
         ));
     }
     if is_being_refilled(state, to, intent.asset) {

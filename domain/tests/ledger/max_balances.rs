@@ -1,6 +1,6 @@
-//! Ceilings of wallets: what is above one goes to a colder wallet, which refills a wallet that runs low.
+//! Max balances of wallets: what is above one goes to a colder wallet, which refills a wallet that runs low.
 //!
-//! A ceiling has three amounts. A wallet with more than `max` gives away all but `keep`, and nobody
+//! A `max-balance` rule has three amounts. A wallet with more than `max` gives away all but `keep`, and nobody
 //! need approve that. Below `low`, the server asks for a refill up to `keep`, which a quorum must
 //! approve. `WALLET` is the colder wallet.
 
@@ -16,12 +16,12 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
-    ceiling_of,
     clearance::ScreeningCheck,
     deposit::DepositSeen,
     governance::{Enrolment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
-    policy::{Cleared, GasStation, PolicyRule, RuleEffect, Scope, WalletCeiling},
+    max_balance_of,
+    policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
@@ -30,8 +30,8 @@ use uuid::Uuid;
 const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
 /// A hot wallet with three UTXOs of 600 000, and a cold one with one of 2 000 000. The hot one has this
-/// ceiling.
-fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
+/// max balance.
+fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = institution(&[], |governance| {
         let first_signer = governance.signers[0].clone();
         let offline = |n| Enrolment {
@@ -55,11 +55,11 @@ fn book_with_ceiling([max, keep, low]: [u128; 3]) -> TestLedger {
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WALLET };
+        let max_balance = MaxBalance { asset: LTC, max, keep, low, colder: WALLET };
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
         let check = ScreeningCheck::TravelRule;
         for (id, scope, demand) in [
-            ("ceiling", only(LTC_WALLET), RuleEffect::WalletCeiling(ceiling)),
+            ("max-balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
             ("only-ours", only(WALLET), RuleEffect::OwnWallets),
             // What stays ours needs no clearance.
             ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),
@@ -101,8 +101,8 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequest
 }
 
 #[test]
-fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
-    let mut ledger = book_with_ceiling([1_000_000, 600_000, 0]);
+fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
+    let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
     let right = excess(&ledger, 1, 1_000_000, 2);
     let elsewhere = Intent { destination: address("rltc1qexchange"), ..right.intent.clone() };
     for wrong in [
@@ -144,7 +144,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
 #[test]
 fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
-    let mut ledger = with_observers_in(book_with_ceiling([1_000_000, 600_000, 0]), cold_only);
+    let mut ledger = with_observers_in(book_with_max_balance([1_000_000, 600_000, 0]), cold_only);
     let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
     ledger.execute(Command::RequestMove(excess)).unwrap();
@@ -160,7 +160,7 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
 /// Each of the two moves alone would leave enough.
 #[test]
 fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
-    let mut ledger = book_with_ceiling([1_000_000, 600_000, 0]);
+    let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
     ledger.execute(Command::RequestMove(excess(&ledger, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
@@ -184,7 +184,7 @@ fn refill(ledger: &TestLedger, n: u8, change: &dyn Fn(&mut Intent)) -> Command {
 
 /// A log in which the server has asked for a refill.
 pub(crate) fn refilled() -> TestLedger {
-    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     ledger
 }
@@ -202,7 +202,7 @@ fn approve(ledger: &mut TestLedger, n: u8) {
 /// A thief may have got the hot wallet's key while custodians were on their way.
 #[test]
 fn a_wallet_whose_key_is_quarantined_gets_nothing() {
-    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     let mut before = ledger.clone();
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     approve(&mut ledger, 1);
@@ -218,7 +218,7 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
 /// The cold wallet pays nobody else.
 #[test]
 fn a_quorum_refills_a_wallet_that_runs_low() {
-    let mut ledger = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
+    let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);
     let intent = Intent { wallet: WALLET, ..intent(1, LTC_WALLET, 1_200_000) };
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
@@ -248,7 +248,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
 
 /// On networks with UTXOs it can't, because a token moves with the coins beside it.
 #[test]
-fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
+fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     let mut ledger = TestLedger::initialized();
     ledger.make_key(token_plan(), 0x91);
     let protocol = Protocol::Dkls23Secp256k1;
@@ -262,12 +262,12 @@ fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
     }
     admit(&mut ledger, "board");
     let [max, keep, low] = [1_000_000, 600_000, 0].map(Amount::new);
-    let ceiling = WalletCeiling { asset: usdc(), max, keep, low, colder: WALLET };
+    let max_balance = MaxBalance { asset: usdc(), max, keep, low, colder: WALLET };
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let scope = Scope { wallets: [ETH_WALLET].into(), ..Scope::default() };
-        let demand = RuleEffect::WalletCeiling(ceiling);
-        policy.rules.push(PolicyRule { id: label("ceiling-usdc"), scope, demand });
+        let demand = RuleEffect::MaxBalance(max_balance);
+        policy.rules.push(PolicyRule { id: label("max-balance-usdc"), scope, demand });
     });
-    assert_eq!(ceiling_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(ceiling)));
-    assert_eq!(ceiling_of(&ledger.state, ETH_WALLET, ETH), Ok(None));
+    assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(max_balance)));
+    assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, ETH), Ok(None));
 }

@@ -6,7 +6,7 @@ use super::prelude::*;
 /// without approval.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WalletCeiling {
+pub struct MaxBalance {
     pub asset: Asset,
     pub max: Amount,
     /// What stays when the rest goes to the colder wallet, and up to where that one refills it.
@@ -18,7 +18,7 @@ pub struct WalletCeiling {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct CeilingText {
+pub(super) struct MaxBalanceText {
     max: String,
     keep: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -26,7 +26,7 @@ pub(super) struct CeilingText {
     colder: WalletId,
 }
 
-impl RuleKind for WalletCeiling {
+impl RuleKind for MaxBalance {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
         let Self { asset, max, .. } = self;
         let intent = transfer.case.intent;
@@ -93,10 +93,10 @@ impl RuleKind for WalletCeiling {
     }
 }
 
-impl RuleParameters for WalletCeiling {
-    type InFile = CeilingText;
+impl RuleParameters for MaxBalance {
+    type InFile = MaxBalanceText;
 
-    fn read(text: CeilingText, policy: &Policy) -> Result<Self, QuantityError> {
+    fn read(text: MaxBalanceText, policy: &Policy) -> Result<Self, QuantityError> {
         let (asset, max) = read_asset_amount(&text.max, policy)?;
         let in_same_asset = |text: &str| match read_asset_amount(text, policy)? {
             (other_asset, amount) if other_asset == asset => Ok(amount),
@@ -107,9 +107,9 @@ impl RuleParameters for WalletCeiling {
         Ok(Self { asset, max, keep, low, colder: text.colder })
     }
 
-    fn write(&self, policy: &Policy) -> CeilingText {
+    fn write(&self, policy: &Policy) -> MaxBalanceText {
         let text = |units| VelocityLimit::Amount { asset: self.asset, units }.write(policy);
-        CeilingText {
+        MaxBalanceText {
             max: text(self.max),
             keep: text(self.keep),
             low: (!self.low.is_zero()).then(|| text(self.low)),
@@ -117,33 +117,34 @@ impl RuleParameters for WalletCeiling {
         }
     }
 
-    /// A new ceiling also lets the server send funds to the colder wallet without approval.
+    /// A new max balance also lets the server send funds to the colder wallet without approval.
     fn tightens(&self, old: Option<&Self>) -> bool {
         old.is_some_and(|old| self.max <= old.max && *self == Self { max: self.max, ..*old })
     }
 }
 
 impl Policy {
-    /// Returns how much of an asset a wallet may hold. If several rules apply, the lowest ceiling
+    /// Returns how much of an asset a wallet may hold. If several rules apply, the lowest max balance
     /// wins.
-    pub fn ceiling(
+    pub fn max_balance(
         &self,
         wallet: WalletId,
         network_and_tier: (Network, Tier),
         asset: Asset,
-    ) -> Option<&WalletCeiling> {
+    ) -> Option<&MaxBalance> {
         let (network, tier) = network_and_tier;
-        let ceilings = self.rules.iter().filter_map(|rule| {
-            let RuleEffect::WalletCeiling(ceiling) = &rule.demand else { return None };
+        let max_balances = self.rules.iter().filter_map(|rule| {
+            let RuleEffect::MaxBalance(max_balance) = &rule.demand else { return None };
             let scope = &rule.scope;
             let applies =
                 scope.is_about_wallets() && scope.fits_wallet(wallet, network, tier, asset);
-            applies.then_some(ceiling)
+            applies.then_some(max_balance)
         });
         // A rule for all wallets covers the colder one too, which can't send funds to itself.
-        let here = ceilings
-            .filter(|ceiling| ceiling.asset == asset.without_item() && ceiling.colder != wallet);
-        here.min_by_key(|ceiling| ceiling.max)
+        let here = max_balances.filter(|max_balance| {
+            max_balance.asset == asset.without_item() && max_balance.colder != wallet
+        });
+        here.min_by_key(|max_balance| max_balance.max)
     }
 }
 
@@ -153,18 +154,18 @@ mod tests {
     use crate::policy::tests::inputs::*;
 
     #[test]
-    fn wallet_ceiling_limits_one_payment() {
+    fn max_balance_limits_one_payment() {
         let input = TestTransfer::new();
-        input.passes(&policy([rule("x-ceiling", ceiling(LTC, 100))]));
-        input.is_refused(&policy([rule("x-ceiling", ceiling(LTC, 99))]), "x-ceiling");
+        input.passes(&policy([rule("x-max-balance", max_balance(LTC, 100))]));
+        input.is_refused(&policy([rule("x-max-balance", max_balance(LTC, 99))]), "x-max-balance");
     }
 
     #[test]
-    fn a_ceiling_for_all_wallets_does_not_limit_the_colder_one() {
+    fn a_max_balance_for_all_wallets_does_not_limit_the_colder_one() {
         let input = TestTransfer::new();
         let colder = input.intent.wallet;
         let [max, keep, low] = [99, 50, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder };
-        input.passes(&policy([rule("x-ceiling", ceiling)]));
+        let max_balance = MaxBalance { asset: LTC, max, keep, low, colder };
+        input.passes(&policy([rule("x-max-balance", max_balance)]));
     }
 }

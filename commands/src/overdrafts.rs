@@ -1,4 +1,4 @@
-//! Tells people which clients owe us something, because a reorganisation took back deposits that they had already
+//! Tells people which clients owe us something, because a reorg took back deposits that they had already
 //! used.
 
 use crate::{
@@ -37,7 +37,7 @@ impl Job for Overdrafts {
         });
         let Some((client, quantity)) = owed else { return Ok(Next::Done) };
         let reason = format!(
-            "client {client} has used deposits that a reorganisation took back, and owes {quantity}"
+            "client {client} has used deposits that a reorg took back, and owes {quantity}"
         );
         let action = "ask the client for it; their account pays nothing until a deposit covers it";
         Ok(Next::Wait(Wait::new(reason).alarm(Role::Initiator, action)))

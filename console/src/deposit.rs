@@ -16,7 +16,7 @@ use crate::{
     withdrawal::{Step, transaction_line},
 };
 
-/// The most log entries that are shown. Only reorganisations make a deposit have more than three.
+/// The most log entries that are shown. Only reorgs make a deposit have more than three.
 const MAX_STEPS: u32 = 50;
 
 #[derive(Template)]
@@ -58,7 +58,7 @@ fn progress(state: &str) -> &'static str {
         "checking" => "is being checked",
         "returned" => "goes back to the sender",
         "surrendered" => "goes to an authority",
-        "reorganised" => "was dropped by the blockchain",
+        "reverted" => "was dropped by the blockchain",
         _ => "is in an unknown state",
     }
 }
@@ -84,7 +84,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
             "deposit.matured" => (Tone::Paid, "Final"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
             "deposit.withheld" => (Tone::Ended, "Withheld by compliance officers"),
-            "deposit.reorganised" => (Tone::Held, "Dropped by a reorganisation"),
+            "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),
             "deposit.seen-again" => (Tone::Paid, "Seen again"),
             _ => continue,
         };

@@ -30,7 +30,7 @@ const FILTERS: &[ListFilter] = &[
             ("credited", "Credited"),
             ("returned", "Returned"),
             ("surrendered", "Surrendered"),
-            ("reorganised", "Reorganised"),
+            ("reverted", "Reverted"),
         ],
     ),
     ListFilter::Asset,

@@ -338,7 +338,7 @@ pub fn state(name: &str) -> Markup {
         "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
         "approved" | "signing" | "signed" | "broadcast" | "confirming" | "checking"
         | "committed" => Tone::Going,
-        "failed" | "voided" | "reorganised" | "unreachable" => Tone::Held,
+        "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
         | "compromised" => Tone::Stopped,
         "cancelled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"

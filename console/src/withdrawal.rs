@@ -303,8 +303,8 @@ impl Timeline<'_> {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
             }
             "transfer.settled" => done("Final"),
-            "transfer.reorganised" => {
-                Step::new(Tone::Held, "No longer confirmed", "A reorganisation removed its block.")
+            "transfer.reverted" => {
+                Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }
             "transfer.abandoned" => ended("Cancelled on the blockchain"),
             "transfer.lapsed" => ended("Expired before the blockchain took it"),

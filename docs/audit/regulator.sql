@@ -150,7 +150,7 @@ SELECT w.network, d.address, d.wallet, CASE WHEN d.account IS NULL THEN 'change'
 FROM reports.addresses d JOIN reports.wallets w ON w.wallet = d.wallet
   LEFT JOIN reports.accounts a ON a.account = d.account
   CROSS JOIN LATERAL (SELECT min(s.seen_at) AS first_used_at, max(s.seen_at) AS last_used_at, max(s.entry) AS entry
-    FROM reports.deposits s WHERE s.address = d.address AND s.wallet = d.wallet AND s.state <> 'reorganised') u
+    FROM reports.deposits s WHERE s.address = d.address AND s.wallet = d.wallet AND s.state <> 'reverted') u
   CROSS JOIN log.moment m;
 COMMENT ON VIEW segregation IS 'Whose assets arrive at each address. The log accepts no address for a second client.';
 COMMENT ON COLUMN segregation.holds_for IS 'change: what is left of the wallet''s coins after a withdrawal, for all clients of the wallet.';

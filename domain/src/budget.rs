@@ -31,7 +31,7 @@ struct Move {
     /// Cost of the most expensive attempt, because they exclude each other, or of all attempts if each can
     /// cost its fee. Only this counts once the move is over.
     cost: Amount,
-    /// A reorganisation has undone it, after it had given back what it didn't need.
+    /// A reorg has undone it, after it had given back what it didn't need.
     is_reopened: bool,
 }
 
@@ -82,14 +82,14 @@ impl FeeBudget {
         self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: false });
     }
 
-    /// Notes a move that a reorganisation has undone. Its earlier attempts are counted already, and only a cancellation
+    /// Notes a move that a reorg has undone. Its earlier attempts are counted already, and only a cancellation
     /// can follow them.
     pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
         self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: true });
     }
 
     /// Checks the first cancellation of a reopened move like a new move. Otherwise a server could call many cheap moves
-    /// confirmed, call them reorganised, and cancel each at its max fee once people have given it up.
+    /// confirmed, call them reverted, and cancel each at its max fee once people have given it up.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))

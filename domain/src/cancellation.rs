@@ -37,7 +37,7 @@ struct Returned {
 struct FinalTransaction<'a> {
     transaction: &'a Txid,
     /// The transactions whose outputs it spent. Also the transfer's other signed transactions,
-    /// because this one takes their place if a reorganisation undid them.
+    /// because this one takes their place if a reorg undid them.
     spent: BTreeSet<&'a Txid>,
     /// The wallet that has its outputs. `None` if none are ours.
     wallet: Option<WalletId>,
@@ -50,7 +50,7 @@ struct FinalTransaction<'a> {
 struct AccountOutcome {
     max_fee: Amount,
     paid: Amount,
-    /// What had counted as paid before a reorganisation undid it.
+    /// What had counted as paid before a reorg undid it.
     undone: Amount,
     /// What a cancellation gave back to the account.
     returned: Amount,

@@ -219,9 +219,9 @@ pub enum Command {
         /// The UTXOs that came back to the wallet.
         change: Vec<Utxo>,
     },
-    /// Records that a reorganisation removed the block of a confirmed payment.
-    ReorganiseTransfer { transfer: TransferId },
-    /// Records that no reorganisation is expected to undo a confirmed payment any more.
+    /// Records that a reorg removed the block of a confirmed payment.
+    RevertTransfer { transfer: TransferId },
+    /// Records that no reorg is expected to undo a confirmed payment any more.
     SettleTransfer { transfer: TransferId },
     /// Ends a transfer without a payment, while no complete signature can exist.
     FailTransfer {
@@ -262,8 +262,8 @@ pub enum Command {
         /// The number of blocks from the deposit's block to the newest one, including both.
         confirmations: u32,
     },
-    /// Records that a reorganisation removed a deposit's block.
-    ReorganiseDeposit { deposit: DepositId },
+    /// Records that a reorg removed a deposit's block.
+    RevertDeposit { deposit: DepositId },
 
     // Freezes, prices and compliance.
     /// An officer stops payments at once.

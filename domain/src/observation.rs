@@ -57,8 +57,8 @@ pub struct Observations {
     agreed: BTreeMap<ChainFact, Vec<ObservedBy>>,
     /// The date of each observer's newest entry.
     last_entries: BTreeMap<PersonId, Timestamp>,
-    /// The wallets whose funds a reorganisation has changed since the open proof of reserves began.
-    reorganised_wallets: BTreeSet<WalletId>,
+    /// The wallets whose funds a reorg has changed since the open proof of reserves began.
+    reorged_wallets: BTreeSet<WalletId>,
 }
 
 impl ChainFact {
@@ -108,12 +108,12 @@ impl Observations {
         self.last_entries.get(&observer).copied()
     }
 
-    pub(crate) fn was_reorganised(&self, wallet: WalletId) -> bool {
-        self.reorganised_wallets.contains(&wallet)
+    pub(crate) fn had_reorg(&self, wallet: WalletId) -> bool {
+        self.reorged_wallets.contains(&wallet)
     }
 
-    pub(crate) fn note_reorganised(&mut self, wallet: WalletId) {
-        self.reorganised_wallets.insert(wallet);
+    pub(crate) fn note_reorg(&mut self, wallet: WalletId) {
+        self.reorged_wallets.insert(wallet);
     }
 
     pub(crate) fn add(&mut self, observed: &Observed, time: Timestamp) {
@@ -133,7 +133,7 @@ impl Observations {
     /// Forgets who agreed about the wallets of a proof of reserves that is closed.
     pub(crate) fn forget_reserves(&mut self) {
         self.agreed.retain(|fact, _| !matches!(fact, ChainFact::Reserve { .. }));
-        self.reorganised_wallets.clear();
+        self.reorged_wallets.clear();
     }
 
     /// Forgets all agreements, because the governance configuration has changed. So neither a removed observer nor a stolen key counts,

@@ -103,7 +103,7 @@ rules! {
     AccountState = "account-state",
     /// The account's available balance is too low.
     AccountOverdraw = "account-overdraw",
-    /// A reorganisation took back what the account had already spent. That must be covered first.
+    /// A reorg took back what the account had already spent. That must be covered first.
     AccountOverdraft = "account-overdraft",
     /// The account has money that its client doesn't get. It can only go where compliance officers said.
     AccountRestricted = "account-restricted",

@@ -241,7 +241,7 @@ impl State {
 
     /// Whether the log has the deposit in a block.
     pub fn has_deposit_in_block(&self, id: DepositId) -> bool {
-        self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reorganised(_)))
+        self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reverted(_)))
     }
 
     /// Returns `true` if the deposit is in no block, but may have been credited and forgotten, or be a forgotten internal move.
@@ -462,10 +462,10 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let deposit = self.deposits.entry(id).or_default();
-        if let (Deposit::Credited(seen), DepositEvent::Reorganised(_)) = (&*deposit, event)
+        if let (Deposit::Credited(seen), DepositEvent::Reverted(_)) = (&*deposit, event)
             && self.reserves.open().is_some()
         {
-            self.reconciliation.observations.note_reorganised(seen.wallet);
+            self.reconciliation.observations.note_reorg(seen.wallet);
         }
         deposit.evolve(event, time)?;
         let awaiting_wallet =
@@ -475,9 +475,9 @@ impl State {
         } else {
             self.checked_deposits.remove(&id);
         }
-        // The answers of compliance and observers are used up. If a reorganisation moves the deposit to another block, it must be
+        // The answers of compliance and observers are used up. If a reorg moves the deposit to another block, it must be
         // cleared again.
-        if matches!(deposit, Deposit::Credited(_) | Deposit::Reorganised(_)) {
+        if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
             self.clearances.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.observations.forget(ChainFact::Deposit(id));
         }
@@ -486,7 +486,7 @@ impl State {
             DepositEvent::Withheld(withheld) => Some(withheld.confirmations),
             DepositEvent::DepositSeen(_)
             | DepositEvent::Matured(_)
-            | DepositEvent::Reorganised(_)
+            | DepositEvent::Reverted(_)
             | DepositEvent::SeenAgain(_) => None,
         };
         if let (Some(confirmations), Some(seen)) = (confirmations, deposit.seen()) {
@@ -615,12 +615,12 @@ impl State {
         {
             observations.forget(fact);
         }
-        if let (TransferEvent::Reorganised(_), Some(request)) = (event, transfer.request())
+        if let (TransferEvent::Reverted(_), Some(request)) = (event, transfer.request())
             && self.reserves.open().is_some()
         {
             let receiver = request.internal.as_ref().map(|internal| internal.to);
             for wallet in receiver.into_iter().chain([request.intent.wallet]) {
-                observations.note_reorganised(wallet);
+                observations.note_reorg(wallet);
             }
         }
         // A new transfer has its request only after the event, and one that ends only before it.
@@ -638,7 +638,7 @@ impl State {
         Ok(())
     }
 
-    /// Keeps with a confirmed payment what was reserved for it, so that a reorganisation can be undone.
+    /// Keeps with a confirmed payment what was reserved for it, so that a reorg can be undone.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
         let holding = self.active_wallet(request.intent.wallet).ok();
         let spent = holding.and_then(|holding| holding.funds.reserved_for(id));
@@ -773,7 +773,7 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
     if let TransferEvent::MoveRequested(_) = event {
         budget.begin(intent.transfer, with_gas(intent.max_fee));
-    } else if let TransferEvent::Reorganised(_) = event {
+    } else if let TransferEvent::Reverted(_) = event {
         budget.reopen(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::AttemptAuthorised(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);

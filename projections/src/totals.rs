@@ -44,7 +44,7 @@ pub struct Balance {
     pub cold: Sides,
     /// What clients are owed: credits minus debits.
     pub clients: Sides,
-    /// What clients owe after a reorganisation: debits minus credits.
+    /// What clients owe after a reorg: debits minus credits.
     pub overdraft: Sides,
     /// Network fees that the institution paid itself: debits minus credits.
     pub fees: Sides,

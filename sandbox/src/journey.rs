@@ -37,7 +37,7 @@ pub const TIMEOUT: Duration = Duration::from_mins(2);
 /// Confirmations that make any payment final under the governance configuration's policy.
 pub const FINAL: u32 = 3;
 
-/// Confirmations after which the policy assumes that no reorganisation can undo a payment.
+/// Confirmations after which the policy assumes that no reorg can undo a payment.
 pub const SETTLED: u32 = 100;
 
 /// The lovelace that others pay along with a token on Cardano, where no output can have tokens alone.

@@ -93,7 +93,7 @@ impl RequiredPositions {
             | TransferEvent::AbandonmentApproved(_)
             | TransferEvent::ReturnAuthorised(_)
             | TransferEvent::AttemptAuthorised(_)
-            | TransferEvent::Reorganised(_) => {
+            | TransferEvent::Reverted(_) => {
                 self.transfers.insert(id, position);
             }
             TransferEvent::AttemptRefused(_)

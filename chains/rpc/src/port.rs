@@ -34,7 +34,7 @@ pub trait ChainNode: Any + Send + Sync {
     fn tip(&self) -> NodeFuture<'_, BlockRef>;
 
     /// The hash of the block at this height of the best chain. `None` above the tip. If the hash
-    /// has changed since an earlier call, there was a reorganisation.
+    /// has changed since an earlier call, there was a reorg.
     ///
     /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
     /// skip a block that [`ChainNode::block`] can't read.
@@ -342,7 +342,7 @@ pub struct BroadcastRejection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectionReason {
     /// An input or the account nonce is already used, usually by another attempt of the same
-    /// transfer. Or an input is unknown, because a reorganisation removed the transaction that
+    /// transfer. Or an input is unknown, because a reorg removed the transaction that
     /// created it.
     Superseded,
     /// A transaction in the memory pool spends the same input and can't be replaced. The outcome is

@@ -1,5 +1,5 @@
 //! Reads the blocks of each network and records deposits: new ones, those with enough
-//! confirmations, and those that a reorganisation undid. It also records when a reorganisation
+//! confirmations, and those that a reorg undid. It also records when a reorg
 //! undoes a confirmed payment, and when none is expected any more. The domain decides whose a
 //! deposit is and when it is final.
 //!
@@ -20,7 +20,7 @@
 //! - Unconfirmed payments.
 //! - For a while, deposits in a block that the node can't give ([`Skipped`]). After a week the log's readers can't tell
 //!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds a difference.
-//! - A reorganisation that undoes payments with more confirmations than the policy's `settled_after`.
+//! - A reorg that undoes payments with more confirmations than the policy's `settled_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.
 
@@ -91,7 +91,7 @@ pub struct ChainMemory {
     skipped: Skipped,
     /// How often the next block couldn't be read.
     failures: u32,
-    /// The deposits that a reorganisation can still undo.
+    /// The deposits that a reorg can still undo.
     recent: RecentDeposits,
     /// The tip at which nothing was left to do.
     finished_tip: Option<BlockRef>,
@@ -389,8 +389,8 @@ impl Reader<'_> {
             for (transfer, block) in transfers {
                 let transfer = *transfer;
                 if *block != hash {
-                    tracing::warn!(network = %self.network, %transfer, "a reorganisation undid it");
-                    commands.push((transfer.0, Command::ReorganiseTransfer { transfer }));
+                    tracing::warn!(network = %self.network, %transfer, "a reorg undid it");
+                    commands.push((transfer.0, Command::RevertTransfer { transfer }));
                 } else if is_settled && is_observed(transfer) {
                     commands.push((transfer.0, Command::SettleTransfer { transfer }));
                 }
@@ -400,8 +400,8 @@ impl Reader<'_> {
     }
 
     async fn reverse(&self, id: DepositId) -> Result<(), StepError> {
-        tracing::warn!(network = %self.network, deposit = %id, "a reorganisation undid a deposit");
-        self.record(id.0, Command::ReorganiseDeposit { deposit: id }).await.map(|_| ())
+        tracing::warn!(network = %self.network, deposit = %id, "a reorg undid a deposit");
+        self.record(id.0, Command::RevertDeposit { deposit: id }).await.map(|_| ())
     }
 
     /// Forgets the blocks that the chain has replaced. Those above the tip stay: a node that is behind has
@@ -471,7 +471,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Records what a block pays to us, and watches these deposits for reorganisations.
+    /// Records what a block pays to us, and watches these deposits for reorgs.
     async fn record_block(
         &self,
         memory: &mut ChainMemory,
@@ -579,7 +579,7 @@ impl Reader<'_> {
             return Ok(None);
         };
         let id = DepositId::derive(self.network, place);
-        // Our own internal move is nobody's deposit, and no reorganisation undoes a settled one.
+        // Our own internal move is nobody's deposit, and no reorg undoes a settled one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
             state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Settled))

@@ -1,4 +1,4 @@
-//! Deposits and payments that a reorganisation can still undo, by the height of their block.
+//! Deposits and payments that a reorg can still undo, by the height of their block.
 //! Computed from the log's state at each start.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,7 +93,7 @@ pub(super) fn seen_on_chain(deposit: &Deposit) -> Option<&strongroom_domain::dep
         Deposit::Confirming(seen) | Deposit::Checking { seen, .. } | Deposit::Credited(seen) => {
             Some(seen)
         }
-        Deposit::Unknown | Deposit::Reorganised(_) | Deposit::Settled => None,
+        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Settled => None,
     }
 }
 
@@ -105,11 +105,11 @@ fn watched_height(deposit: &Deposit, tip: u64, depth: u64) -> Option<u64> {
             let height = seen.block.height;
             (!is_settled(height, tip, depth)).then_some(height)
         }
-        Deposit::Unknown | Deposit::Reorganised(_) | Deposit::Settled => None,
+        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Settled => None,
     }
 }
 
-/// The number of confirmations after which the policy expects no reorganisation.
+/// The number of confirmations after which the policy expects no reorg.
 pub(super) fn settled_after(state: &State, network: Network) -> u64 {
     let governance = state.governance.in_force().ok();
     governance.map_or(u64::MAX, |governance| governance.policy.settled_after(network).into())

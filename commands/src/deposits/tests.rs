@@ -1,4 +1,4 @@
-//! The trail of the last blocks that were read, which shows where a reorganisation began, and the cursor that saves it
+//! The trail of the last blocks that were read, which shows where a reorg began, and the cursor that saves it
 //! for the next start. `tests/tests/e2e/deposits/` tests the rest on real nodes.
 
 use super::{

@@ -1,4 +1,4 @@
-//! The last blocks that were read, which show where a reorganisation began.
+//! The last blocks that were read, which show where a reorg began.
 
 use std::collections::VecDeque;
 use strongroom_domain::{BlockHash, deposit::BlockRef};
@@ -90,5 +90,5 @@ impl BlockHistory {
     }
 }
 
-/// After a deeper reorganisation all blocks are read again.
+/// After a deeper reorg all blocks are read again.
 pub(super) const MAX_BLOCKS: usize = 100;

@@ -257,7 +257,7 @@ impl Transfers {
             Transfer::Broadcast(attempts) => {
                 self.replace_if_stuck(id, attempts, on_chain, &mut memory.watching).await
             }
-            // The job `blocks` watches whether a reorganisation undoes a confirmed one.
+            // The job `blocks` watches whether a reorg undoes a confirmed one.
             Transfer::Unknown
             | Transfer::Checking(_)
             | Transfer::AwaitingApproval(_)
@@ -352,11 +352,11 @@ impl Transfers {
     }
 }
 
-/// Adds to a wait that a reorganisation has undone the transfer's confirmation, and that the recipient must be told.
+/// Adds to a wait that a reorg has undone the transfer's confirmation, and that the recipient must be told.
 fn undone_wait(wait: Wait, block: &BlockRef) -> Wait {
     let BlockRef { height, hash } = block;
     let reason = format!(
-        "a reorganisation has undone the transfer, which was in block {hash} at height {height}: {}",
+        "a reorg has undone the transfer, which was in block {hash} at height {height}: {}",
         wait.reason
     );
     let action = "tell the recipient; if the transfer doesn't confirm again, propose to abandon it";

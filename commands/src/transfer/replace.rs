@@ -26,7 +26,7 @@ use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, Transac
 /// Whether the current attempt must be replaced by a cancellation, because a quorum has abandoned the transfer.
 pub(super) fn must_be_cancelled(transfer: &Transfer) -> bool {
     let Some(attempts) = transfer.attempts() else { return false };
-    // After a reorganisation the current attempt may be one that is neither signed nor being signed.
+    // After a reorg the current attempt may be one that is neither signed nor being signed.
     let is_in_use = attempts.signed.is_some() || matches!(transfer, Transfer::Signing(_));
     let is_cancelled = is_in_use && attempts.returns == Some(ReturnPurpose::Cancellation);
     !is_cancelled && attempts.is_abandoned()
@@ -139,7 +139,7 @@ impl Transfers {
         {
             return Ok(next);
         }
-        // A reorganisation has undone the payment. Its confirmation had used the approvals up, so signers sign nothing
+        // A reorg has undone the payment. Its confirmation had used the approvals up, so signers sign nothing
         // but a cancellation that a quorum approves.
         if attempts.undone.is_some() && !attempts.is_abandoned() {
             let reason =

@@ -263,7 +263,7 @@ struct ChainLook<'a> {
     attempts: &'a Attempts,
     /// The confirmations that make a payment final.
     required: u32,
-    /// The confirmations that no reorganisation is expected to undo.
+    /// The confirmations that no reorg is expected to undo.
     settled: u32,
     tip: BlockRef,
 }
@@ -302,7 +302,7 @@ impl ChainLook<'_> {
         }
         if let Some(height) = final_height {
             watching.final_height = height;
-            // A cancellation is final much later than a payment. Until then a reorganisation can drop it, so the
+            // A cancellation is final much later than a payment. Until then a reorg can drop it, so the
             // node is asked from time to time.
             watching.next_look_height =
                 height.min(self.tip.height.saturating_add(self.required.into()));

@@ -66,9 +66,9 @@ events! {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Cause {
-    /// The deposit was credited, or a reorganisation took it back.
+    /// The deposit was credited, or a reorg took it back.
     Deposit(DepositId),
-    /// A reorganisation undid the transfer's payment.
+    /// A reorg undid the transfer's payment.
     Transfer(TransferId),
     /// A quorum approved a book transfer between accounts.
     BookTransfer { proposal: ProposalId, reference: Label },
@@ -95,7 +95,7 @@ pub enum LedgerAccount {
     Client(AccountId),
     /// What a wallet has on its chain (an asset).
     Custody(WalletId),
-    /// What a client owes us after a reorganisation took back a deposit that was already spent (an
+    /// What a client owes us after a reorg took back a deposit that was already spent (an
     /// asset).
     Overdraft(AccountId),
     /// Network fees of a wallet that the institution bears, because no client approved them (an
@@ -109,7 +109,7 @@ pub enum LedgerAccount {
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
     Deposit,
-    /// A reorganisation undid a final deposit or payment.
+    /// A reorg undid a final deposit or payment.
     Reversal,
     /// A deposit or a book transfer first covered the client's overdraft.
     OverdraftCovered,

@@ -1,6 +1,6 @@
 //! An account: what we owe one client in one asset. Each transfer first reserves its amount and max
 //! fee with a hold, so that no money is promised twice. What no hold reserves is available, and
-//! never becomes negative: if a reorganisation takes back more, the client owes us the rest, as a
+//! never becomes negative: if a reorg takes back more, the client owes us the rest, as a
 //! overdraft.
 
 mod event;
@@ -36,7 +36,7 @@ pub struct ActiveAccount {
 /// Everything that keeps a client from spending the whole total. Most accounts have none of it.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Restrictions {
-    /// Owed to us, because a reorganisation took back money that the client had already spent.
+    /// Owed to us, because a reorg took back money that the client had already spent.
     pub overdraft: Amount,
     pub holds: BTreeMap<TransferId, Amount>,
     /// The sum of the holds. Stored, because an account can have thousands.
@@ -77,7 +77,7 @@ pub enum Command {
         wallet: WalletId,
         amount: Amount,
     },
-    /// Takes back a deposit that a reorganisation removed.
+    /// Takes back a deposit that a reorg removed.
     Reverse {
         account: AccountId,
         deposit: DepositId,
@@ -110,7 +110,7 @@ pub enum Command {
     },
     /// Books a final transfer.
     PostHold(Charge),
-    /// Reserves again what a payment had taken, because a reorganisation undid it.
+    /// Reserves again what a payment had taken, because a reorg undid it.
     Restore(Charge),
     /// Releases the hold of a transfer that ended without a payment.
     VoidHold {
@@ -221,7 +221,7 @@ impl ActiveAccount {
     fn check_available(&self, amount: Amount, spending: &str) -> Result<(), Refusal> {
         if !self.overdraft.is_zero() {
             let reason = format!(
-                "a reorganisation took back {} that was already spent: cover that first",
+                "a reorg took back {} that was already spent: cover that first",
                 self.overdraft
             );
             return ErrorCode::AccountOverdraft.refuse(reason);
@@ -234,7 +234,7 @@ impl ActiveAccount {
         Ok(())
     }
 
-    /// Takes back a deposit that a reorganisation removed. Nobody can refuse that, so what isn't
+    /// Takes back a deposit that a reorg removed. Nobody can refuse that, so what isn't
     /// available any more becomes an overdraft.
     fn reverse(
         &self,

@@ -146,7 +146,7 @@ fn the_client_does_not_pay_what_the_institution_bears_of_a_fee() {
 }
 
 #[test]
-fn a_payment_that_a_reorganisation_undid_is_held_again() {
+fn a_payment_that_a_reorg_undid_is_held_again() {
     let entries = journal(&[(CLIENT, CUSTODY, 55, Purpose::Payment)]);
     let paid = HoldPosted { asset: LTC, transfer: transfer(1), entries };
     // Another transfer holds the rest.

@@ -89,7 +89,7 @@ impl State {
         self.forget_allowance(call);
     }
 
-    /// Forgets an allowance once its call is forgotten, and no reorganisation can bring it back.
+    /// Forgets an allowance once its call is forgotten, and no reorg can bring it back.
     pub(crate) fn forget_allowance(&mut self, call: TransferId) {
         let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
             allowance.is_over && allowance.revocation.is_none_or(|id| !self.transfer(id).is_open())

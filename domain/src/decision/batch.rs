@@ -272,7 +272,7 @@ fn copy_to_member(
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
             .and(holds::post(state, member, paid, fee)?)
             .and(payment::fulfil(state, member.proposal)),
-        E::Reorganised(_) => {
+        E::Reverted(_) => {
             let transfer = state.transfer(id);
             let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
             event_of(id, event.clone()).and(holds::restore(state, payment)?)

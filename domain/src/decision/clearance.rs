@@ -270,7 +270,7 @@ fn deposit_status(
     }
     // Its money may have been returned. A server could call it undone, and see it again for the client.
     if state.accounts.contains_key(&AccountId::withheld(id)) {
-        let reason = "it was withheld before a reorganisation: propose to withhold it again";
+        let reason = "it was withheld before a reorg: propose to withhold it again";
         return Ok(ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason)));
     }
     let about = ScreeningSubject::Deposit(id);

@@ -51,7 +51,7 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
 /// Refuses a reverted deposit that returns with other contents although a transfer has reserved or spent its UTXO.
 /// The wallet keeps the original UTXO in that case, so the client would be credited with funds that no wallet gets.
 fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
-    let Deposit::Reorganised(before) = state.deposit(id) else { return Ok(()) };
+    let Deposit::Reverted(before) = state.deposit(id) else { return Ok(()) };
     let coins = state.active_wallet(before.wallet)?.funds.coins();
     let (Ok(coins), Ok(utxo)) = (coins, outpoint(before)) else { return Ok(()) };
     let is_same = (before.wallet, &before.address, before.amount)
@@ -112,7 +112,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
 pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal> {
     let refusal = |reason| Refusal::new(ErrorCode::DepositState, reason);
     let deposit = state.deposits.get(&id).ok_or_else(|| refusal("there is no such deposit"))?;
-    let settled = || refusal("the deposit is settled: no reorganisation is expected to undo it");
+    let settled = || refusal("the deposit is settled: no reorg is expected to undo it");
     deposit.seen().ok_or_else(settled)
 }
 
@@ -228,9 +228,9 @@ fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Utx
 }
 
 /// Takes back a deposit that isn't on its chain any more, even if the account can't cover it.
-pub(super) fn reorganise(state: &State, id: DepositId) -> DecisionResult {
+pub(super) fn revert(state: &State, id: DepositId) -> DecisionResult {
     let seen = seen(state, id)?;
-    let events = state.decide_deposit(id, deposit::Command::Reorganise)?;
+    let events = state.decide_deposit(id, deposit::Command::Revert)?;
     if !matches!(state.deposit(id), Deposit::Credited(_)) {
         return Ok(events);
     }

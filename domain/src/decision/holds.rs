@@ -51,7 +51,7 @@ fn split(
     let paid = if id == intent.account && request.internal.is_none() { paid } else { Amount::ZERO };
     let fee = if id == intent.fee_account { fee } else { Amount::ZERO };
     let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();
-    // After a reorganisation, another attempt can pay more than was reserved again.
+    // After a reorg, another attempt can pay more than was reserved again.
     let own_paid = paid.min(hold);
     let own_fee = fee.min(intent.max_fee).min(rest(hold, own_paid));
     let institution_share =
@@ -79,7 +79,7 @@ pub(super) fn post(
     holders(state, &request.intent).into_iter().map(post).collect()
 }
 
-/// Reserves again what a payment took, because a reorganisation undid it.
+/// Reserves again what a payment took, because a reorg undid it.
 pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let restore = |id| {

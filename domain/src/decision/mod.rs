@@ -27,7 +27,7 @@ pub(crate) mod payment;
 mod policy_change;
 mod proposal;
 mod reconciliation;
-mod reorganised;
+mod reorg;
 mod request;
 pub(crate) mod reserves;
 mod rotation;
@@ -233,7 +233,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::CreditDeposit { deposit, confirmations } => {
             deposits::credit(state, deposit, confirmations)
         }
-        C::ReorganiseDeposit { deposit } => deposits::reorganise(state, deposit),
+        C::RevertDeposit { deposit } => deposits::revert(state, deposit),
         C::AuthoriseAttempt { transfer, attempt, spends } => {
             payment::authorise(state, transfer, attempt, spends, now)
         }
@@ -265,8 +265,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::LapseTransfer { transfer, lapsed } => stuck::lapse(state, transfer, lapsed),
         C::RequestMove(requested) => moves::request(state, &requested, now),
         C::RetireKey { wallet } => rotation::retire(state, wallet),
-        C::ReorganiseTransfer { transfer } => reorganised::undo(state, transfer),
-        C::SettleTransfer { transfer } => reorganised::settle(state, transfer),
+        C::RevertTransfer { transfer } => reorg::undo(state, transfer),
+        C::SettleTransfer { transfer } => reorg::settle(state, transfer),
         C::FailTransfer { transfer, reason, abstentions } => {
             stuck::check_gap(state, transfer)?;
             payment::fail(state, transfer, &reason, abstentions)

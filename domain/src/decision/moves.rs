@@ -397,7 +397,7 @@ fn record_sweep(
     moved.iter().map(sweep).collect()
 }
 
-/// Takes a move back, because a reorganisation undid it.
+/// Takes a move back, because a reorg undid it.
 pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;

@@ -84,8 +84,8 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
             hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
         }
         ChainFact::Reserve { epoch, wallet } => {
-            // Observers compare the chain with today's log. The epoch still counts what a reorganisation has undone.
-            if state.reconciliation.observations.was_reorganised(wallet) {
+            // Observers compare the chain with today's log. The epoch still counts what a reorg has undone.
+            if state.reconciliation.observations.had_reorg(wallet) {
                 return None;
             }
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
@@ -110,10 +110,7 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
         match deposit {
             Deposit::Confirming(_) => return None,
             Deposit::Checking { seen, .. } => booked = booked.checked_add(seen.amount)?,
-            Deposit::Unknown
-            | Deposit::Credited(_)
-            | Deposit::Reorganised(_)
-            | Deposit::Settled => {}
+            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Settled => {}
         }
     }
     Some(booked)

@@ -191,7 +191,7 @@ pub(super) fn confirm(
 }
 
 /// Closes a proposal, because what it approved has happened. A payment's proposal may be closed already, because a
-/// reorganisation that undoes its first confirmation doesn't open it again.
+/// reorg that undoes its first confirmation doesn't open it again.
 pub(super) fn fulfil(state: &State, proposal: Option<ProposalId>) -> Events {
     let open = proposal.filter(|id| state.proposal(*id).answers().is_some());
     open.map(proposal::fulfilled).unwrap_or_default()

@@ -134,7 +134,7 @@ pub(super) fn add_change(
             let reason = "change must be an output of the transfer's own transaction";
             return ErrorCode::WalletState.refuse(reason);
         }
-        // The wallet knows only what it had before this decision. If a reorganisation had removed a
+        // The wallet knows only what it had before this decision. If a reorg had removed a
         // UTXO that was reserved, the second one would be free for another transfer.
         if !outpoints.insert(coin.outpoint.clone()) {
             let reason = format!("the change has the UTXO {} twice", coin.outpoint);

@@ -1,8 +1,8 @@
-//! A deposit's life: from a block to a client's account, and back if a reorganisation removes it.
+//! A deposit's life: from a block to a client's account, and back if a reorg removes it.
 //!
 //! The server reports the block that has the deposit. The client gets it once it has enough
 //! confirmations and every check of compliance is clear. A deposit is in one block at a time: before
-//! the server can report another one, it must report the reorganisation that removed the first.
+//! the server can report another one, it must report the reorg that removed the first.
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode, ProposalId,
@@ -60,8 +60,8 @@ events! {
         pub proposal: ProposalId,
     }
 
-    /// A reorganisation removed the deposit's block. What was credited is taken back.
-    pub struct Reorganised = "deposit.reorganised" {
+    /// A reorg removed the deposit's block. What was credited is taken back.
+    pub struct Reverted = "deposit.reverted" {
         pub block: BlockRef,
     }
 
@@ -172,8 +172,8 @@ pub enum Deposit {
     },
     Credited(Box<DepositSeen>),
     /// In no block at the moment.
-    Reorganised(Box<DepositSeen>),
-    /// Credited, and so deep in its chain that no reorganisation is expected to undo it. Readers of
+    Reverted(Box<DepositSeen>),
+    /// Credited, and so deep in its chain that no reorg is expected to undo it. Readers of
     /// the log remember its id for a week, and then only the height of such blocks.
     Settled,
 }
@@ -195,8 +195,8 @@ pub enum Command {
         ending: WithheldOutcome,
         proposal: ProposalId,
     },
-    /// A reorganisation removed the deposit's block.
-    Reorganise,
+    /// A reorg removed the deposit's block.
+    Revert,
 }
 
 impl Deposit {
@@ -206,7 +206,7 @@ impl Deposit {
             Self::Confirming(_) => "confirming",
             Self::Checking { .. } => "checking",
             Self::Credited(_) | Self::Settled => "credited",
-            Self::Reorganised(_) => "reorganised",
+            Self::Reverted(_) => "reverted",
         }
     }
 
@@ -221,7 +221,7 @@ impl Deposit {
             Self::Confirming(seen)
             | Self::Checking { seen, .. }
             | Self::Credited(seen)
-            | Self::Reorganised(seen) => Some(seen),
+            | Self::Reverted(seen) => Some(seen),
         }
     }
 
@@ -246,7 +246,7 @@ impl Aggregate for Deposit {
                 seen.check()?;
                 Ok(vec![seen.into()])
             }
-            (Self::Reorganised(_), Command::See(seen)) => {
+            (Self::Reverted(_), Command::See(seen)) => {
                 seen.check()?;
                 Ok(vec![SeenAgain { seen }.into()])
             }
@@ -285,8 +285,8 @@ impl Aggregate for Deposit {
             }
             (
                 Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
-                Command::Reorganise,
-            ) => Ok(vec![Reorganised { block: seen.block.clone() }.into()]),
+                Command::Revert,
+            ) => Ok(vec![Reverted { block: seen.block.clone() }.into()]),
             (state, _) => {
                 ErrorCode::DepositState.refuse(format!("the deposit is {}", state.name()))
             }
@@ -309,9 +309,9 @@ impl Aggregate for Deposit {
             }
             (
                 Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
-                E::Reorganised(_),
-            ) => Self::Reorganised(seen),
-            (Self::Reorganised(_), E::SeenAgain(SeenAgain { seen })) => {
+                E::Reverted(_),
+            ) => Self::Reverted(seen),
+            (Self::Reverted(_), E::SeenAgain(SeenAgain { seen })) => {
                 Self::Confirming(Box::new(seen.clone()))
             }
             (_, event) => {

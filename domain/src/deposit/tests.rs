@@ -30,8 +30,8 @@ fn credited() -> DepositEvent {
     Credited { confirmations: 3 }.into()
 }
 
-fn reorganised() -> DepositEvent {
-    Reorganised { block: block(1) }.into()
+fn reverted() -> DepositEvent {
+    Reverted { block: block(1) }.into()
 }
 
 #[test]
@@ -81,17 +81,17 @@ fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
 }
 
 #[test]
-fn a_reorganised_deposit_is_not_credited_or_reorganised_again() {
-    let history = [seen(1).into(), reorganised()];
+fn a_reverted_deposit_is_not_credited_or_reverted_again() {
+    let history = [seen(1).into(), reverted()];
     given::<Deposit>(history.clone()).when(credit(9)).then_refused(ErrorCode::DepositState);
-    given::<Deposit>(history).when(Command::Reorganise).then_refused(ErrorCode::DepositState);
-    given::<Deposit>([]).when(Command::Reorganise).then_refused(ErrorCode::DepositState);
+    given::<Deposit>(history).when(Command::Revert).then_refused(ErrorCode::DepositState);
+    given::<Deposit>([]).when(Command::Revert).then_refused(ErrorCode::DepositState);
 }
 
 #[test]
-fn a_reorganised_deposit_can_return_in_another_block() {
+fn a_reverted_deposit_can_return_in_another_block() {
     let again = || DepositEvent::from(SeenAgain { seen: seen(2) });
-    let history = [seen(1).into(), credited(), reorganised()];
+    let history = [seen(1).into(), credited(), reverted()];
     given::<Deposit>(history.clone()).when(Command::See(seen(2))).then([again()]);
     let [first, second, third] = history;
     let seen_again = given::<Deposit>([first, second, third, again()]);
@@ -105,7 +105,7 @@ fn a_deposit_that_returns_is_what_the_new_block_says() {
     let less =
         DepositSeen { amount: Amount::new(1), account: AccountId(Uuid::from_u128(3)), ..seen(2) };
     let again = SeenAgain { seen: less.clone() };
-    let history = [seen(1).into(), reorganised()];
+    let history = [seen(1).into(), reverted()];
     let deposit = given::<Deposit>(history).when(Command::See(less.clone())).then([again.into()]);
     assert_eq!(deposit.seen(), Some(&less));
 }
@@ -114,5 +114,5 @@ fn a_deposit_that_returns_is_what_the_new_block_says() {
 fn a_log_with_events_out_of_order_is_damaged() {
     given::<Deposit>([]).cannot_be_followed_by(credited());
     given::<Deposit>([seen(1).into()]).cannot_be_followed_by(seen(2));
-    given::<Deposit>([seen(1).into(), reorganised()]).cannot_be_followed_by(credited());
+    given::<Deposit>([seen(1).into(), reverted()]).cannot_be_followed_by(credited());
 }

@@ -143,7 +143,7 @@ pub struct PriceSource {
 const DEFAULT_SETTLED_AFTER: u32 = 100;
 
 impl Policy {
-    /// Returns after how many blocks no reorganisation is expected to undo a transaction. Until
+    /// Returns after how many blocks no reorg is expected to undo a transaction. Until
     /// then the server watches credited deposits and confirmed payments, and doesn't give back the
     /// money of a cancelled payment.
     pub fn settled_after(&self, network: Network) -> u32 {

@@ -37,7 +37,7 @@ pub struct Attempts {
     pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
     pub abandoned_by: Option<ProposalId>,
-    /// The block that contained the payment, if a reorganisation undid it after it was confirmed.
+    /// The block that contained the payment, if a reorg undid it after it was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<BlockRef>,
 }
@@ -179,7 +179,7 @@ impl Attempts {
             }
             (Transfer::Signing(_), C::RecordRefusal(refused)) => self.record_refusal(refused),
             (Transfer::Signing(_), C::RecordPartial(partial)) => self.record_partial(partial),
-            // Also after a reorganisation that undid an earlier attempt, if this one wasn't signed yet.
+            // Also after a reorg that undid an earlier attempt, if this one wasn't signed yet.
             (_, C::RecordSigned(signed)) => {
                 self.check_current(signed.attempt)?;
                 Ok(if self.signed.is_some() { Vec::new() } else { vec![signed.into()] })
@@ -229,13 +229,13 @@ impl Attempts {
         ErrorCode::AttemptState.refuse(reason)
     }
 
-    /// The approvals of a confirmed payment are used up. If a reorganisation undoes it, nobody
+    /// The approvals of a confirmed payment are used up. If a reorg undoes it, nobody
     /// signs another one.
     fn check_payable(&self) -> Result<(), Refusal> {
         if self.undone.is_none() {
             return Ok(());
         }
-        let reason = "a reorganisation undid the payment: only transactions that were signed \
+        let reason = "a reorg undid the payment: only transactions that were signed \
                        before can pay";
         ErrorCode::TransferState.refuse(reason)
     }

@@ -57,9 +57,9 @@ pub enum Command {
     },
     /// The payment is final.
     Confirm(Confirmed),
-    /// A reorganisation removed the block of a confirmed payment.
-    Reorganise,
-    /// No reorganisation is expected to undo the confirmed payment any more.
+    /// A reorg removed the block of a confirmed payment.
+    Revert,
+    /// No reorg is expected to undo the confirmed payment any more.
     Settle,
     /// Ends the transfer, because others have spent what all of its transactions need. A quorum has
     /// seen that.

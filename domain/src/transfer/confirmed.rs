@@ -1,7 +1,7 @@
-//! A confirmed payment, with what is needed to undo it. That is kept until no reorganisation is
+//! A confirmed payment, with what is needed to undo it. That is kept until no reorg is
 //! expected any more.
 
-use super::{Attempts, Confirmed, Reorganised, Transfer};
+use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::{
     AccountId, Amount,
     wallet::{OutPoint, SpentFunds},
@@ -9,7 +9,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A confirmed payment that a reorganisation can still undo.
+/// A confirmed payment that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConfirmedPayment {
     pub attempts: Attempts,
@@ -27,14 +27,14 @@ impl ConfirmedPayment {
         Self { attempts, confirmed, spent: None, holds: BTreeMap::new(), change: Vec::new() }
     }
 
-    pub(super) fn reorganise(&self) -> Reorganised {
-        Reorganised { block: self.confirmed.block.clone() }
+    pub(super) fn revert(&self) -> Reverted {
+        Reverted { block: self.confirmed.block.clone() }
     }
 
     /// Returns the attempts, any of which the chain can now take. A quorum must approve a
     /// cancellation anew.
-    pub(super) fn undone_by(self, reorganised: &Reorganised) -> Attempts {
-        let undone = Some(reorganised.block.clone());
+    pub(super) fn undone_by(self, reverted: &Reverted) -> Attempts {
+        let undone = Some(reverted.block.clone());
         Attempts { undone, abandoned_by: None, ..self.attempts }
     }
 }

@@ -157,14 +157,14 @@ events! {
         pub fee: Amount,
     }
 
-    /// A reorganisation removed the block of a confirmed payment. Its transactions can still
+    /// A reorg removed the block of a confirmed payment. Its transactions can still
     /// get into another block.
-    pub struct Reorganised = "transfer.reorganised" {
+    pub struct Reverted = "transfer.reverted" {
         /// The block that the chain has replaced.
         pub block: BlockRef,
     }
 
-    /// No reorganisation is expected to undo the confirmed payment any more.
+    /// No reorg is expected to undo the confirmed payment any more.
     pub struct Settled = "transfer.settled" {}
 
     /// A cancellation is final, so the payment can never take effect.

@@ -52,7 +52,7 @@ pub enum Transfer {
     Signed(Box<Attempts>),
     /// A node accepted the transaction.
     Broadcast(Box<Attempts>),
-    /// The payment is final on its chain, but a reorganisation can still undo it.
+    /// The payment is final on its chain, but a reorg can still undo it.
     Confirmed(Box<ConfirmedPayment>),
     Closed(ClosedTransfer),
 }
@@ -123,7 +123,7 @@ impl Transfer {
         Some(attempts)
     }
 
-    /// Like [`Self::attempts`], but also returns those of a confirmed payment that a reorganisation can still undo.
+    /// Like [`Self::attempts`], but also returns those of a confirmed payment that a reorg can still undo.
     pub fn watched(&self) -> Option<&Attempts> {
         if let Self::Confirmed(payment) = self { Some(&payment.attempts) } else { self.attempts() }
     }
@@ -133,7 +133,7 @@ impl Transfer {
         !matches!(self, Self::Unknown | Self::Closed(_))
     }
 
-    /// Whether nobody signs anything for it any more, unless a reorganisation undoes it.
+    /// Whether nobody signs anything for it any more, unless a reorg undoes it.
     pub const fn is_over(&self) -> bool {
         matches!(self, Self::Confirmed(_) | Self::Closed(_))
     }
@@ -206,8 +206,8 @@ impl Transfer {
                 let request = TransferRequest::from(formed);
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
-            (Self::Confirmed(payment), E::Reorganised(reorganised)) => {
-                Self::Broadcast(Box::new(payment.undone_by(reorganised)))
+            (Self::Confirmed(payment), E::Reverted(reverted)) => {
+                Self::Broadcast(Box::new(payment.undone_by(reverted)))
             }
             (Self::Confirmed(_), E::Settled(_)) => Self::Closed(ClosedTransfer::Confirmed),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
@@ -312,7 +312,7 @@ impl Aggregate for Transfer {
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
                 command,
             ) => attempts.decide(self, command),
-            (Self::Confirmed(payment), C::Reorganise) => Ok(vec![payment.reorganise().into()]),
+            (Self::Confirmed(payment), C::Revert) => Ok(vec![payment.revert().into()]),
             (Self::Confirmed(_), C::Settle) => Ok(vec![Settled {}.into()]),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
 

@@ -238,9 +238,9 @@ fn a_transfer_cannot_be_cancelled_once_signing_starts() {
 
 #[test]
 fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
-    let undone = Reorganised { block: block() };
-    given::<Transfer>(life(5)).when(Command::Reorganise).then_refused(ErrorCode::TransferState);
-    let again = given::<Transfer>(life(6)).when(Command::Reorganise).then([undone.into()]);
+    let undone = Reverted { block: block() };
+    given::<Transfer>(life(5)).when(Command::Revert).then_refused(ErrorCode::TransferState);
+    let again = given::<Transfer>(life(6)).when(Command::Revert).then([undone.into()]);
     assert_eq!(again.name(), "broadcast");
     assert_eq!(
         again.decide(Command::Confirm(confirmed(1, 100, 5))),

@@ -58,7 +58,7 @@ static EMPTY: ChainAccount =
 pub struct AssetBalance {
     /// Final receipts less final payments.
     pub amount: Amount,
-    /// What a reorganisation took back after it was spent.
+    /// What a reorg took back after it was spent.
     pub missing: Amount,
     /// The last deposit of this asset. `None` once a transfer brings the gas that is needed to collect it.
     pub last: Option<DepositId>,
@@ -105,7 +105,7 @@ impl AssetBalance {
         self.amount.saturating_sub(self.held)
     }
 
-    /// Covers first what a reorganisation took back after it was spent.
+    /// Covers first what a reorg took back after it was spent.
     fn grow(&mut self, amount: Amount) -> Option<()> {
         let covered = amount.min(self.missing);
         self.missing = self.missing.checked_sub(covered)?;

@@ -35,7 +35,7 @@ events! {
         pub utxo: Utxo,
     }
 
-    /// A reorganisation removed a UTXO.
+    /// A reorg removed a UTXO.
     pub struct UtxoRemoved = "wallet.utxo-removed" {
         pub outpoint: OutPoint,
     }
@@ -65,7 +65,7 @@ events! {
         pub amount: Amount,
     }
 
-    /// A reorganisation took back part of the balance.
+    /// A reorg took back part of the balance.
     pub struct FundsReversed = "wallet.funds-reversed" {
         pub deposit: DepositId,
         /// The wallet's address that had received them.
@@ -116,7 +116,7 @@ events! {
         pub next: u64,
     }
 
-    /// A reorganisation undid the transaction that spent the reservation, so everything is
+    /// A reorg undid the transaction that spent the reservation, so everything is
     /// reserved again.
     pub struct ReservationRestored = "wallet.reservation-restored" {
         pub transfer: TransferId,

@@ -29,7 +29,7 @@ pub struct UtxoSet {
     pub free: FreeUtxos,
     /// The UTXOs that only this transfer can spend.
     pub reserved: BTreeMap<TransferId, BTreeMap<OutPoint, Utxo>>,
-    /// UTXOs that a reorganisation removed while they were reserved or spent. If the chain has them
+    /// UTXOs that a reorg removed while they were reserved or spent. If the chain has them
     /// again, they are not free.
     pub gone: BTreeSet<OutPoint>,
 }

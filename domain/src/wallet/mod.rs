@@ -57,12 +57,12 @@ pub enum Command {
     Derive(AddressDerived),
     /// A UTXO became final.
     AddCoin(Utxo),
-    /// A reorganisation removed a UTXO.
+    /// A reorg removed a UTXO.
     RemoveCoin(OutPoint),
     /// Repeating it for the same UTXOs changes nothing.
     ReserveCoins(UtxosReserved),
     Receive(FundsReceived),
-    /// A reorganisation took back part of the balance.
+    /// A reorg took back part of the balance.
     Reverse(FundsReversed),
     /// Reserves part of the balance, and an account nonce if the network has them. Repeating it
     /// changes nothing.
@@ -92,7 +92,7 @@ pub enum Command {
         /// The reserved UTXOs that others have spent. Empty on networks with accounts.
         coins: Vec<OutPoint>,
     },
-    /// A reorganisation undid the transaction that spent the reservation.
+    /// A reorg undid the transaction that spent the reservation.
     Restore(ReservationRestored),
 }
 

@@ -192,7 +192,7 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
 }
 
 #[test]
-fn a_release_does_not_free_a_utxo_that_a_reorganisation_removed() {
+fn a_release_does_not_free_a_utxo_that_a_reorg_removed() {
     let removed = || WalletEvent::from(UtxoRemoved { outpoint: outpoint(1) });
     let history = coins([added(1), reserve(1, &[1]).into(), removed()]);
     given::<Wallet>(history.clone()).when(Command::RemoveCoin(outpoint(1))).then_nothing();
@@ -291,7 +291,7 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
 }
 
 #[test]
-fn a_reorganisation_restores_the_reservation_of_a_transaction() {
+fn a_reorg_restores_the_reservation_of_a_transaction() {
     let restore = |spent| ReservationRestored { transfer: transfer(1), spent };
     let coins_spent = UtxosSpent { transfer: transfer(1) };
     let history = coins([added(1), reserve(1, &[1]).into(), coins_spent.into()]);

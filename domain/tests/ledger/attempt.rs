@@ -116,7 +116,7 @@ fn a_wallet_pays_no_more_than_it_has() {
     ledger.execute(signed(1, 1)).unwrap();
     ledger.approve_transfer(2, ETH_WALLET, 890_000);
     let deposit = seen(ETH_WALLET, 3, 600_000).0;
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.refused(ledger.attempt(2, 1), ErrorCode::WalletFunds);
 }
 

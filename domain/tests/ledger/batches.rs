@@ -375,7 +375,7 @@ fn all_money_of_a_cancelled_batch_must_spend_its_output() {
 }
 
 #[test]
-fn a_reorganisation_holds_each_members_money_again() {
+fn a_reorg_holds_each_members_money_again() {
     let mut ledger = signing();
     for step in [sign(BATCH, 1), confirm_batch(1, 3_000, 500), undo(BATCH)] {
         ledger.execute(step).unwrap();

@@ -279,7 +279,7 @@ fn what_a_client_gets_covers_their_overdraft_first() {
     let mut ledger = exchange();
     carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     refused(&mut ledger, &sale("more", 1), ErrorCode::AccountOverdraft);
     carry_out(&mut ledger, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
     assert_eq!(total(&ledger, LTC_ACCOUNT), 100_000);

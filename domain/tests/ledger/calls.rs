@@ -391,7 +391,7 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
     assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
     ledger.execute(confirm(4, 1, 0, None)).unwrap();
     assert!(next_move(&ledger, 5, 6).is_ok());
-    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(4) }).unwrap();
+    ledger.execute(Command::RevertTransfer { transfer: transfer(4) }).unwrap();
     assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
 }
 

@@ -76,7 +76,7 @@ fn payments_spend_what_a_cancellation_left() {
 }
 
 #[test]
-fn payments_spend_what_took_the_place_of_a_reorganised_one() {
+fn payments_spend_what_took_the_place_of_a_reverted_one() {
     // How many further payments of 1 000 must spend it: 1 500 or all of 2 500 are left to pay.
     for (is_cancelled, payments) in [(false, 1), (true, 2)] {
         let mut ledger = cancelled_payment_of(2_500);

@@ -443,13 +443,13 @@ fn a_deposit_is_credited_once_it_is_final_and_cleared() {
 
 /// Another transaction can pay the same address in the block that replaced the first.
 #[test]
-fn after_a_reorganisation_a_deposit_must_be_cleared_again() {
+fn after_a_reorg_a_deposit_must_be_cleared_again() {
     let mut ledger = book_with_travel_rule();
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
     answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit).unwrap();
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));

@@ -203,7 +203,7 @@ fn each_cosigner_signs_once_before_the_transaction_is_complete() {
 }
 
 #[test]
-fn a_partial_signature_after_a_reorganisation_changes_nothing() {
+fn a_partial_signature_after_a_reorg_changes_nothing() {
     let mut ledger = partly_signed();
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
@@ -218,7 +218,7 @@ fn a_partial_signature_after_a_reorganisation_changes_nothing() {
     let attempt = AttemptAuthorised { unsigned, fee, ..attempt };
     ledger.execute(Command::AuthoriseAttempt { transfer: id, attempt, spends }).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
-    ledger.execute(Command::ReorganiseTransfer { transfer: id }).unwrap();
+    ledger.execute(Command::RevertTransfer { transfer: id }).unwrap();
     assert_eq!(ledger.execute(partial(2, 3)), Ok(vec![]));
 }
 

@@ -1,4 +1,4 @@
-//! Accounts, addresses and deposits, and what a reorganisation does to them.
+//! Accounts, addresses and deposits, and what a reorg does to them.
 
 use crate::{
     commands::*, institution::name_requested, ledger::*, names::*, policy::enact,
@@ -122,11 +122,11 @@ fn a_deposit_must_match_its_place_and_address() {
 }
 
 #[test]
-fn a_deposit_reorganised_before_it_is_final_changes_no_balance() {
+fn a_deposit_reverted_before_it_is_final_changes_no_balance() {
     let mut ledger = TestLedger::with_wallets();
     let (deposit, mut seen) = seen(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.refused(Command::CreditDeposit { deposit, confirmations: 9 }, ErrorCode::DepositState);
     seen.block = block(9);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -136,23 +136,23 @@ fn a_deposit_reorganised_before_it_is_final_changes_no_balance() {
 
 /// It can come again.
 #[test]
-fn a_final_deposit_that_is_reorganised_is_taken_back() {
+fn a_final_deposit_that_is_reverted_is_taken_back() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(totals(&ledger), (0, 0, 0));
-    ledger.refused(Command::ReorganiseDeposit { deposit }, ErrorCode::DepositState);
+    ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::DepositState);
     ledger.deposit(LTC_WALLET, 1, 5_000);
     assert_eq!(totals(&ledger), (5_000, 0, 0));
 }
 
 /// The next deposit covers it.
 #[test]
-fn a_spent_deposit_that_is_reorganised_leaves_an_overdraft() {
+fn a_spent_deposit_that_is_reverted_leaves_an_overdraft() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     // Only 5 000 less the hold of 4 000 could be taken back.
     assert_eq!(totals(&ledger), (4_000, 4_000, 4_000));
     ledger.refused(ledger.request(2, LTC_WALLET, 1), ErrorCode::AccountOverdraft);
@@ -167,7 +167,7 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ledger.fail(1)).unwrap();
     let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
@@ -182,7 +182,7 @@ fn a_lost_balance_is_missing_until_it_returns() {
     ledger.start_signing(1, ETH_WALLET, 3_000);
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 3_000, None)).unwrap();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let balance = |ledger: &TestLedger| {
         let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds
         else {
@@ -208,8 +208,8 @@ fn a_deposit_is_settled_once_a_later_one_shows_how_deep_it_is() {
     ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
     assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
     assert_eq!(ledger.execute(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
-    ledger.refused(Command::ReorganiseDeposit { deposit: first }, ErrorCode::DepositState);
-    ledger.execute(Command::ReorganiseDeposit { deposit: later.0 }).unwrap();
+    ledger.refused(Command::RevertDeposit { deposit: first }, ErrorCode::DepositState);
+    ledger.execute(Command::RevertDeposit { deposit: later.0 }).unwrap();
 }
 
 /// A UTXO with 7 of the native coins and 250 of a token, neither of which is credited. Returns the deposit

@@ -126,7 +126,7 @@ fn only_a_quorum_turns_a_difference_into_a_deposit() {
     let place = format!("difference {}", DifferenceId(Uuid::from_u128(2)));
     let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
     let before = claimed(&ledger);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(claimed(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
     let seen = DepositSeen { origin: DepositOrigin::Difference, place, ..usual };

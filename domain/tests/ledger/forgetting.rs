@@ -171,6 +171,6 @@ fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
     let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
     let recent = DepositSeen { block: BlockRef { height: 2_001, ..block(1) }, ..real.clone() };
     ledger.execute(Command::SeeDeposit { deposit, seen: recent }).unwrap();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.refused(Command::SeeDeposit { deposit, seen: real }, ErrorCode::DepositState);
 }

@@ -283,7 +283,7 @@ fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
 
 /// The program that invents attacks found this one.
 #[test]
-fn a_false_reorganisation_does_not_renew_the_budget() {
+fn a_false_reorg_does_not_renew_the_budget() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
@@ -291,7 +291,7 @@ fn a_false_reorganisation_does_not_renew_the_budget() {
     for n in 1..=3 {
         carry_out(&mut ledger, n, collect(n));
     }
-    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(3) }).unwrap();
+    ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).unwrap();
     crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::abandon(3));
     let signers = vec![signer(1), signer(3)];
     let attempt =
@@ -356,7 +356,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
 
 /// The chain loses the deposit and then the move, and confirms both again.
 #[test]
-fn a_deposit_and_its_move_can_both_be_reorganised() {
+fn a_deposit_and_its_move_can_both_be_reverted() {
     let mut ledger = ready();
     let deposit = coins(&mut ledger, 2, 50_000);
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
@@ -367,9 +367,9 @@ fn a_deposit_and_its_move_can_both_be_reorganised() {
         (own.amount.units(), clients.amount.units(), clients.missing.units())
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!((balances(&ledger), total(&ledger, ETH_ACCOUNT)), ((149_500, 0, 50_000), 0));
-    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
+    ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(balances(&ledger), (100_000, 0, 0));
     coins(&mut ledger, 2, 50_000);
     ledger.execute(confirmed(transfer(1), 1, Amount::new(49_500))).unwrap();
@@ -421,8 +421,8 @@ fn small_utxos_are_joined_into_one_change_output() {
     };
     let confirmed = Confirmed { fee: Amount::new(500), ..confirmed };
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
-    // A reorganisation undoes it, and then it confirms again.
-    for step in [confirm.clone(), Command::ReorganiseTransfer { transfer }, confirm] {
+    // A reorg undoes it, and then it confirms again.
+    for step in [confirm.clone(), Command::RevertTransfer { transfer }, confirm] {
         ledger.execute(step).unwrap();
     }
     let left: Vec<_> = free(&ledger).into_values().collect();

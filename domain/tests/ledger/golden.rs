@@ -130,7 +130,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), person: MAKER });
     for (wallet, n) in [(LTC_WALLET, 2), (ETH_WALLET, 2)] {
         let (deposit, seen) = seen(wallet, n, 600_000);
-        put(&mut ledger, Command::ReorganiseDeposit { deposit });
+        put(&mut ledger, Command::RevertDeposit { deposit });
         put(&mut ledger, Command::SeeDeposit { deposit, seen });
     }
     let reach = crate::signer_programs::reach(&ledger, 1);

@@ -333,13 +333,13 @@ pub(crate) fn run(steps: Vec<Step>) {
             }
             Step::RevertDeposit(n) => {
                 let deposit = DepositId::derive(LIGHTNING, txid(n).as_str());
-                ledger.execute(Command::ReorganiseDeposit { deposit }).map(drop)
+                ledger.execute(Command::RevertDeposit { deposit }).map(drop)
             }
             Step::Withdraw(n, amount) => {
                 ledger.execute(ask(&ledger, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
             }
             Step::RevertWithdrawal => {
-                ledger.execute(Command::ReorganiseTransfer { transfer: transfer(3) }).map(drop)
+                ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).map(drop)
             }
             Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
@@ -505,7 +505,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
 fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
     let mut ledger = refilled();
     let deposit = arrive(&mut ledger, 4, PAYER_IN_NODE, 1).unwrap();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     for amount in [100_000_000_000, 100_001] {
         let refusal = arrive(&mut ledger, 4, PAYER_IN_NODE, amount).unwrap_err();
         assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
@@ -520,15 +520,15 @@ fn a_spent_deposit_cannot_be_reverted_to_make_room() {
     let mut ledger = refilled();
     let deposit = arrive(&mut ledger, NEVER_FINAL, PAYER_IN_NODE, 100_000).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    ledger.clone().execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.clone().execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
-    ledger.refused(Command::ReorganiseDeposit { deposit }, ErrorCode::OwnNode);
+    ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::OwnNode);
 }
 
 #[test]
 fn a_reverted_withdrawal_stays_within_the_max_balance() {
     let mut ledger = paid();
-    let undo = Command::ReorganiseTransfer { transfer: transfer(3) };
+    let undo = Command::RevertTransfer { transfer: transfer(3) };
     ledger.clone().execute(undo.clone()).unwrap();
     let room = MAX_BALANCE - node_has(&ledger);
     receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();

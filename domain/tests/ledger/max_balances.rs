@@ -128,7 +128,7 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     change[0].outpoint.vout = 0;
     let confirmed = Confirmed { fee: Amount::new(500), vout: 1, ..confirmed };
     let confirm = Command::ConfirmTransfer { transfer, confirmed, change };
-    for step in [confirm.clone(), Command::ReorganiseTransfer { transfer }, confirm] {
+    for step in [confirm.clone(), Command::RevertTransfer { transfer }, confirm] {
         ledger.execute(step).unwrap();
     }
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));

@@ -485,7 +485,7 @@ fn a_signature_fits_no_reserves_with_an_undone_deposit() {
     let mut waiting = waiting_reserve();
     let command = Command::Observe(observation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
-    waiting.ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     waiting.ledger.refused(command, ErrorCode::ObservationInvalid);
     waiting.still_waits();
 }
@@ -553,12 +553,12 @@ fn an_observation_has_a_limited_number_of_facts() {
 }
 
 #[test]
-fn a_reorganisation_forgets_who_agreed() {
+fn a_reorg_forgets_who_agreed() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let earlier = observation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.agree(&[FIRST, SECOND]);
-    waiting.ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     // An observer that is late must not leave an agreement for the deposit's next block.
     waiting.agree(&[THIRD]);
     assert_eq!(agreed_facts(&waiting.ledger), []);
@@ -574,7 +574,7 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
     let mut ledger = observed_book();
     let (deposit, seen) = seen(ETH_WALLET, 3, 600_000);
     let see_again = Command::SeeDeposit { deposit, seen };
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let mut waiting = waiting_difference(ledger, 600_000);
     waiting.ledger.refused(see_again.clone(), ErrorCode::DifferenceState);
     waiting.agree(&[FIRST, SECOND]);
@@ -588,7 +588,7 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
 fn a_withheld_deposit_is_not_credited_after_it_is_undone() {
     let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, ether_deposit());
     agree(&mut ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
@@ -755,7 +755,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
 #[test]
 fn a_utxo_does_not_get_a_token_that_is_called_undone() {
     let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
-    ledger.execute(Command::ReorganiseDeposit { deposit: token_deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit: token_deposit }).unwrap();
     assert_eq!(try_to_credit(&mut ledger, coins_deposit), "credited");
     let funds = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds;
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
@@ -858,7 +858,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     let proposal = proposal_id(OFFICERS_PROPOSAL);
     ledger.execute(ask_to_confirm(&ledger, fact)).unwrap();
     ledger.approve(proposal, &[ANN]);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
     let text = ledger.statement(proposal, BEN, Answer::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
@@ -911,7 +911,7 @@ fn no_agreement_stays_after_its_fact_is_over() {
     let reason = "the node was behind".to_owned();
     let resolved = DifferenceResolved { difference, person: OLA, reason: reason.clone() };
     for ending in [
-        Command::ReorganiseDeposit { deposit },
+        Command::RevertDeposit { deposit },
         Command::ResolveDifference(resolved),
         confirm(1, 1, 1_000, None),
         Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason }),

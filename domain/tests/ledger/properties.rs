@@ -37,7 +37,7 @@ enum Step {
     /// A deposit, on Litecoin if the first value is true.
     Arrive(bool, u8, u128),
     Credit(bool, u8),
-    Reorganise(bool, u8),
+    Revert(bool, u8),
     /// A deposit is reverted, seen again with this amount, and credited.
     SeeAgain(bool, u8, u128),
     /// All steps of a transfer up to its confirmation, with a request for this amount if it is new.
@@ -58,7 +58,7 @@ enum Step {
     Sign(u8, u32),
     Broadcast(u8, u32),
     Confirm(u8, u32, bool),
-    /// A reorganisation undoes a confirmed payment.
+    /// A reorg undoes a confirmed payment.
     Undo(u8),
     Settle(u8),
     Fail(u8),
@@ -81,7 +81,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => prop_oneof![3 => 1_u64..600, 1 => 3_000_u64..5_000].prop_map(Step::Wait),
         3 => (any::<bool>(), n(), 1_u128..2_000_000).prop_map(|(w, n, a)| Step::Arrive(w, n, a)),
         3 => (any::<bool>(), n()).prop_map(|(wallet, n)| Step::Credit(wallet, n)),
-        2 => (any::<bool>(), n()).prop_map(|(wallet, n)| Step::Reorganise(wallet, n)),
+        2 => (any::<bool>(), n()).prop_map(|(wallet, n)| Step::Revert(wallet, n)),
         3 => (any::<bool>(), n(), prop_oneof![Just(600_000), 1_u128..2_000_000])
             .prop_map(|(wallet, n, amount)| Step::SeeAgain(wallet, n, amount)),
         3 => (n(), any::<bool>(), 1_u128..100_000)
@@ -186,7 +186,7 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
 /// Splits a step that takes several commands.
 fn expand(step: Step) -> Vec<Step> {
     if let Step::SeeAgain(coins, n, amount) = step {
-        vec![Step::Reorganise(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
+        vec![Step::Revert(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
     } else if let Step::Pay(n, coins, amount) = step {
         [vec![Step::Ask(n, coins, amount, MAKER)], vec![Step::Advance(n); 6]].concat()
     } else {
@@ -207,9 +207,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             let (deposit, _) = seen(wallet(coins), n, 1);
             Command::CreditDeposit { deposit, confirmations: 3 }
         }
-        Step::Reorganise(coins, n) => {
-            Command::ReorganiseDeposit { deposit: seen(wallet(coins), n, 1).0 }
-        }
+        Step::Revert(coins, n) => Command::RevertDeposit { deposit: seen(wallet(coins), n, 1).0 },
         Step::Ask(n, coins, amount, maker) => Command::RequestTransfer {
             intent: intent(n, wallet(coins), amount),
             proposal: transfer_proposal(n),
@@ -252,7 +250,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Sign(n, attempt) => signed(n, attempt),
         Step::Broadcast(n, attempt) => broadcast(n, attempt),
         Step::Confirm(n, attempt, right) => return confirmation(ledger, n, attempt, right),
-        Step::Undo(n) => Command::ReorganiseTransfer { transfer: transfer(n) },
+        Step::Undo(n) => Command::RevertTransfer { transfer: transfer(n) },
         Step::Settle(n) => Command::SettleTransfer { transfer: transfer(n) },
         Step::Fail(n) => ledger.fail(n),
         Step::FailOnChain(n, attempt) => fail_on_chain(n, attempt),
@@ -460,7 +458,7 @@ fn the_random_steps_reach_every_end() {
     }
     for reentry in [
         "deposit.seen-again",
-        "transfer.reorganised",
+        "transfer.reverted",
         "transfer.attempt-found",
         "wallet.reservation-restored",
     ] {

@@ -30,7 +30,7 @@ fn a_reserved_utxo_cannot_return_with_another_amount() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 600_000);
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let (_, seen) = seen(LTC_WALLET, 1, 600_001);
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
     ledger.deposit(LTC_WALLET, 1, 600_000);
@@ -56,6 +56,6 @@ fn a_restored_reservation_cannot_take_a_free_utxo() {
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.refused(undo(2), ErrorCode::WalletReserved);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(undo(2)).unwrap();
 }

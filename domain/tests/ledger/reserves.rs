@@ -202,13 +202,13 @@ fn clients_read_a_tokens_contract_and_decimals() {
     assert_eq!(decimals, [("ethereum-dev/eth", 18), usdc, ("litecoin-regtest/ltc", 8)]);
 }
 
-/// A reorganisation took back a deposit that the client had spent in part.
+/// A reorg took back a deposit that the client had spent in part.
 #[test]
 fn what_a_client_owes_lowers_no_total() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     let owed = Amount::new(4_000);
     assert_eq!((claim.total, claim.overdraft), (owed, owed));

@@ -261,8 +261,8 @@ fn wallets_hold_what_is_owed_at_every_step() {
         ledger.execute(Command::RequestMove(requested)).unwrap();
         balanced(&ledger);
         let steps = [authorise(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
-        // A reorganisation undoes it, and then it confirms again.
-        let undone = Command::ReorganiseTransfer { transfer: transfer(n) };
+        // A reorg undoes it, and then it confirms again.
+        let undone = Command::RevertTransfer { transfer: transfer(n) };
         let ends = [arrived(n, amount), undone, arrived(n, amount)];
         for step in steps.into_iter().chain(ends) {
             ledger.execute(step).unwrap();

@@ -137,7 +137,7 @@ fn skipping(n: u8, next: u64) -> Subject {
 
 /// The payment's block is not on its chain any more.
 pub(crate) fn undo(n: u8) -> Command {
-    Command::ReorganiseTransfer { transfer: transfer(n) }
+    Command::RevertTransfer { transfer: transfer(n) }
 }
 
 fn settle(n: u8) -> Command {
@@ -293,7 +293,7 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
         "transfer.confirmed",
         "account.hold-raised",
         "wallet.reservation-raised",
-        "transfer.reorganised",
+        "transfer.reverted",
         "transfer.settled",
         "wallet.reservation-restored",
         "wallet.account-nonces-skipped",
@@ -501,7 +501,7 @@ fn a_nonce_that_nobody_waits_for_is_released() {
 }
 
 #[test]
-fn a_reorganised_payment_stays_held_until_its_chain_decides() {
+fn a_reverted_payment_stays_held_until_its_chain_decides() {
     for (wallet, back) in [(LTC_WALLET, 7_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
@@ -536,7 +536,7 @@ fn a_payments_change_is_added_only_once() {
     let twice = || confirm_attempt(1, 1, None, 450, [coins.clone(), coins.clone()].concat());
     ledger.refused(twice(), ErrorCode::WalletState);
     ledger.execute(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
-    // A reorganisation removes the change while another transfer has it.
+    // A reorg removes the change while another transfer has it.
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     let spends = Spends::Utxos(vec![coins[0].outpoint.clone()]);
     let transfer = transfer(2);
@@ -548,7 +548,7 @@ fn a_payments_change_is_added_only_once() {
 
 /// The higher fee is that of another attempt.
 #[test]
-fn the_institution_pays_a_higher_fee_after_a_reorganisation() {
+fn the_institution_pays_a_higher_fee_after_a_reorg() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
@@ -563,7 +563,7 @@ fn the_institution_pays_a_higher_fee_after_a_reorganisation() {
 
 /// The higher amount is that of another attempt.
 #[test]
-fn the_institution_pays_a_higher_amount_after_a_reorganisation() {
+fn the_institution_pays_a_higher_amount_after_a_reorg() {
     let mut ledger = with_its_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
         ledger.execute(pay(&ledger, 1, attempt, fee)).unwrap();
@@ -580,7 +580,7 @@ fn the_institution_pays_a_higher_amount_after_a_reorganisation() {
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
 }
 
-/// The institution paid it for a reorganised payment.
+/// The institution paid it for a reverted payment.
 #[test]
 fn the_client_does_not_get_what_the_institution_paid() {
     let mut ledger = TestLedger::funded();
@@ -596,7 +596,7 @@ fn the_client_does_not_get_what_the_institution_paid() {
 }
 
 #[test]
-fn a_quorum_can_cancel_a_reorganised_payment() {
+fn a_quorum_can_cancel_a_reverted_payment() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();

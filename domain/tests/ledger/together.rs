@@ -240,7 +240,7 @@ fn two_book_transfers_of_a_list_do_not_cover_one_overdraft() {
     let mut ledger = exchange();
     book_transfers::carry_out(&mut ledger, &sale("everything", MONEY));
     let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
     let proposals = ["a", "b"].map(|reference| book_transfers::open(&mut ledger, &back(reference)));
     approve(&mut ledger, &proposals, ANN);

@@ -155,7 +155,7 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
     assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
     let left = AssetAmounts::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
     assert_eq!(wallet(&ledger), left);
-    ledger.execute(Command::ReorganiseTransfer { transfer: transfer(1) }).unwrap();
+    ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(
         (has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)),
         ((1_000, 250), (1_800_000, 400))

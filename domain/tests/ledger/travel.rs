@@ -140,9 +140,9 @@ fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
 }
 
 #[test]
-fn a_withheld_deposit_is_taken_back_by_a_reorganisation() {
+fn a_withheld_deposit_is_taken_back_by_a_reorg() {
     let (mut ledger, deposit) = returned();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     let held = ledger.state.accounts[&AccountId::withheld(deposit)].active().unwrap();
     assert!(held.total.is_zero());
 }
@@ -163,7 +163,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
         ledger.execute(ledger.answer(proposal_id(n), BEN, Answer::Approve))
     };
     ask_to_hold(&mut ledger, 2, native).unwrap();
-    ledger.execute(Command::ReorganiseDeposit { deposit }).unwrap();
+    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().rule, ErrorCode::DepositState);
 }
 

@@ -163,7 +163,7 @@ fn change_account(
         change(row)?;
         let total: Amount = row.text("total").parse().ok()?;
         let pending = row.text("pending").parse().ok()?;
-        // After a reorganisation, an account can have less than its holds. Then nothing is available.
+        // After a reorg, an account can have less than its holds. Then nothing is available.
         row.set("available", total.checked_sub(pending).unwrap_or(Amount::ZERO).to_string());
         Some(())
     })

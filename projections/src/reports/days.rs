@@ -24,7 +24,7 @@ pub static DAILY_BALANCES: Projection = Projection {
         Column::amount("held", "How much all wallets held at the end of the day."),
         Column::amount(
             "shortfall",
-            "How much more went out than the books had. Above 0 only after a reorganisation took back a deposit that \
+            "How much more went out than the books had. Above 0 only after a reorg took back a deposit that \
              was paid out already.",
         ),
         Column::amount(

@@ -67,11 +67,11 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "state",
-            &["confirming", "checking", "credited", "returned", "surrendered", "reorganised"],
+            &["confirming", "checking", "credited", "returned", "surrendered", "reverted"],
             "`confirming`: waits for more blocks. `checking`: waits for observers or compliance. \
              `credited`: the client has the money. \
              `returned`, `surrendered`: compliance officers decided that it goes back, or to an authority. \
-             `reorganised`: the blockchain dropped the payment again.",
+             `reverted`: the blockchain dropped the payment again.",
         )
         .filterable()
         .sortable(),
@@ -105,7 +105,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Withheld(withheld) => {
             set_state(withheld.ending.name(), json!({ "account": withheld.account }))
         }
-        E::Reorganised(_) => set_state("reorganised", json!({ "confirmations": null })),
+        E::Reverted(_) => set_state("reverted", json!({ "confirmations": null })),
         E::SeenAgain(SeenAgain { seen }) => set_state(
             "confirming",
             json!({

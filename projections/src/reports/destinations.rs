@@ -52,7 +52,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     if let TransferEvent::Confirmed(confirmed) = event {
         count_payment(rows, id, Some(confirmed.paid))
-    } else if let TransferEvent::Reorganised(_) = event {
+    } else if let TransferEvent::Reverted(_) = event {
         count_payment(rows, id, None)
     } else {
         Ok(())

@@ -276,7 +276,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             set_state("confirmed", in_block(*attempt, transaction, block, *paid, *fee))
         }
         // The transfer isn't over, because its transactions can still get into another block.
-        E::Reorganised(_) => {
+        E::Reverted(_) => {
             let none = Value::Null;
             let unsettled = json!({
                 "block_height": none, "block_hash": none, "paid": none, "fee": none,

@@ -118,11 +118,11 @@ pub static ADDRESSES: Projection = Projection {
 // Both name their index. SQLite may otherwise choose the one by wallet, and read all its deposits for each address.
 const USED: &str = "EXISTS (SELECT 1 FROM deposits INDEXED BY deposits_by_address
   WHERE deposits.address = addresses.address AND deposits.wallet = addresses.wallet
-    AND deposits.state <> 'reorganised')";
+    AND deposits.state <> 'reverted')";
 
 const BEYOND_GAP: &str = "branch = 'deposit' AND number >= 20 AND NOT EXISTS (
   SELECT 1 FROM addresses earlier JOIN deposits INDEXED BY deposits_by_address
-    ON deposits.address = earlier.address AND deposits.wallet = earlier.wallet AND deposits.state <> 'reorganised'
+    ON deposits.address = earlier.address AND deposits.wallet = earlier.wallet AND deposits.state <> 'reverted'
   WHERE earlier.wallet = addresses.wallet AND earlier.branch = 'deposit'
     AND earlier.number < addresses.number AND earlier.number >= addresses.number - 20)";
 

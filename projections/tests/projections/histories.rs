@@ -50,7 +50,7 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
     match what {
         0 => ledger.see_deposit(ids, n, 500_000 + u128::from(n)),
         1 => ledger.credit_deposit(ids, n),
-        2 => reorganise(ledger, ids, n),
+        2 => revert(ledger, ids, n),
         3 | 4 => {
             // The policy forbids every third max fee.
             let max_fee = if n % 3 == 2 { 10_u128.pow(18) } else { 1_000 };
@@ -114,17 +114,15 @@ fn advance(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
         "approved" => ledger.authorize_attempt(n, 1, Bytes(vec![n; 8]), 900),
         "signing" => ledger.record_signed(n, Bytes(vec![n]), format!("{n:064x}")),
         "signed" => ledger.execute(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }),
-        "confirmed" if n < 3 => {
-            ledger.execute(Command::ReorganiseTransfer { transfer: transfer(n) })
-        }
+        "confirmed" if n < 3 => ledger.execute(Command::RevertTransfer { transfer: transfer(n) }),
         "confirmed" => ledger.execute(Command::SettleTransfer { transfer: transfer(n) }),
         _ => ledger.confirm_transfer(n, amount, 700, if ids == LTC { 300 } else { 0 }),
     }
 }
 
-fn reorganise(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
+fn revert(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     let deposit = ids.deposit(n);
-    ledger.execute(Command::ReorganiseDeposit { deposit })
+    ledger.execute(Command::RevertDeposit { deposit })
 }
 
 fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {

@@ -44,7 +44,7 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_reference() {
     ledger.record_signed(ORDER, Bytes(vec![7]), "ab".repeat(32)).unwrap();
     ledger.run(Command::RecordBroadcast { transfer: id, attempt: 1 });
     ledger.confirm_transfer(ORDER, 100_000, 700, 399_300).unwrap();
-    ledger.run(Command::ReorganiseTransfer { transfer: id });
+    ledger.run(Command::RevertTransfer { transfer: id });
     let (projections, _directory) = read_model(&ledger).await;
     let lines = postings(&projections);
     assert_eq!(figures(&lines[1]), ["payment", "0", "100000", "700", "399300", "0"]);
@@ -97,7 +97,7 @@ async fn an_overdraft_is_paid_by_what_the_account_receives_next() {
     let mut ledger = funded();
     let other = ledger.open_for_another_client(1);
     ledger.book_transfer("trades", &[(LTC.account(), 400_000)], &[(other, 400_000)]);
-    ledger.run(Command::ReorganiseDeposit { deposit: LTC.deposit(1) });
+    ledger.run(Command::RevertDeposit { deposit: LTC.deposit(1) });
     ledger.book_transfer("refund", &[(other, 150_000)], &[(LTC.account(), 150_000)]);
     ledger.receive(LTC, 3, 300_000);
     let (projections, _directory) = read_model(&ledger).await;

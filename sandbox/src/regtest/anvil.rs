@@ -136,7 +136,7 @@ impl Anvil {
 
     /// Replaces the last `depth` blocks by the same number of empty ones. Their transactions aren't
     /// mined again.
-    pub fn reorganise(&self, depth: u32) {
+    pub fn reorg(&self, depth: u32) {
         self.must("anvil_reorg", json!([depth, []]));
     }
 

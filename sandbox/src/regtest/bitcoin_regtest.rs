@@ -113,8 +113,8 @@ pub trait BitcoinRegtest: Send {
     }
 
     /// Replaces the last `depth` blocks by one more than these. Their transactions return to the
-    /// memory pool and are mined again. [`Core::reorganise_away`] removes one for good.
-    fn reorganise(&self, depth: u32) -> Vec<String> {
+    /// memory pool and are mined again. [`Core::reorg_away`] removes one for good.
+    fn reorg(&self, depth: u32) -> Vec<String> {
         self.take_back(depth);
         self.mine(depth.checked_add(1).expect("a small depth"))
     }

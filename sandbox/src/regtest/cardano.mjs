@@ -1,5 +1,5 @@
 // A node of Cardano for tests: the ledger's rules (scalus) behind Blockfrost's API. The rules decide about every
-// transaction; blocks and reorganisations are ours. Makes blocks only when told.
+// transaction; blocks and reorgs are ours. Makes blocks only when told.
 //
 // Usage: node cardano.mjs PORT MODULES, where MODULES is the folder node_modules with scalus and cardano-serialization-lib.
 import http from 'node:http';

@@ -98,7 +98,7 @@ impl Core {
     /// Removes a confirmed payment of [`BitcoinRegtest::fund`] from the chain for good. It
     /// invalidates the blocks from the payment's on, spends the same inputs in another transaction,
     /// and mines a longer branch with it. Returns the txid of the other transaction.
-    pub fn reorganise_away(&self, txid: &str) -> String {
+    pub fn reorg_away(&self, txid: &str) -> String {
         let payment = self.must("gettransaction", json!([txid]));
         let depth = payment.get("confirmations").and_then(Value::as_u64).expect("a number");
         let depth = u32::try_from(depth).expect("a small number of confirmations");
@@ -168,7 +168,7 @@ impl BitcoinRegtest for Core {
 
     fn mine(&self, blocks: u32) -> Vec<String> {
         // Uses a new address each time. A block with the same second, parent and coinbase would
-        // have the hash of a block that a reorganisation has just invalidated.
+        // have the hash of a block that a reorg has just invalidated.
         let hashes = self.must("generatetoaddress", json!([blocks, self.new_address()]));
         hashes.as_array().expect("hashes").iter().map(text).collect()
     }

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const POLLS_PER_COMPARISON: u32 = 30;
 /// A refill gets its event after so many confirmations.
 const MIN_CONFIRMATIONS: u32 = 3;
-/// No reorganisation is expected to undo so many blocks.
+/// No reorg is expected to undo so many blocks.
 const SETTLED_BLOCKS: u32 = 100;
 /// The first safe version of lnd. Attackers can steal from older ones: docs/decisions/0057-lightning.md.
 const MIN_LND_VERSION: [u32; 3] = [0, 19, 3];
@@ -185,7 +185,7 @@ impl Gate {
         let tips = tips.map(|transaction| {
             transaction.block_height.saturating_add(transaction.num_confirmations)
         });
-        // The next search begins so far below the tip that it sees what a reorganisation has moved.
+        // The next search begins so far below the tip that it sees what a reorg has moved.
         if let Some(tip) = tips.max() {
             self.scanned.store(tip.saturating_sub(SETTLED_BLOCKS), Ordering::Relaxed);
         }

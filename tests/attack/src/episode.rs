@@ -379,13 +379,13 @@ impl Heist {
         if is_true { Some(()) } else { self.cash_out() }
     }
 
-    /// Says that a reorganisation removed a deposit, and that it came back.
+    /// Says that a reorg removed a deposit, and that it came back.
     fn undo_deposit(&mut self) -> Option<()> {
         let log = self.log();
         let (&deposit, recorded) = self.pick(&log.state.deposits)?;
         let seen = recorded.seen()?.clone();
         if !self.one_in(4) {
-            self.lie("false reorganisation", Command::ReorganiseDeposit { deposit });
+            self.lie("false reorg", Command::RevertDeposit { deposit });
         }
         self.submit(Command::SeeDeposit { deposit, seen });
         self.credit(deposit).then_some(())
@@ -649,7 +649,7 @@ impl Heist {
                 Command::RefuseTransfer { transfer },
                 Command::ClearTransfer { transfer },
             ])?,
-            3 => Command::ReorganiseTransfer { transfer },
+            3 => Command::RevertTransfer { transfer },
             4 => Command::SettleTransfer { transfer },
             5 => Command::LapseTransfer { transfer, lapsed: Lapsed { block: block() } },
             6 => Command::FailTransfer { transfer, reason, abstentions: Vec::new() },

@@ -498,9 +498,7 @@ impl Heist {
     pub(crate) fn meddle(&mut self, transfer: TransferId) -> Option<()> {
         let log = self.log();
         let Some(attempts) = log.state.transfers.get(&transfer)?.attempts() else {
-            return self
-                .lie("false outcome", Command::ReorganiseTransfer { transfer })
-                .then_some(());
+            return self.lie("false outcome", Command::RevertTransfer { transfer }).then_some(());
         };
         let request = &attempts.request;
         match self.random.gen_range(0..11) {

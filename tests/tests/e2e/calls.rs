@@ -438,7 +438,7 @@ fn each_call_is_booked_once_whatever_else_happens() {
     let contracts = Contracts::deploy(&strongroom);
     simultaneous_calls_take_turns(&contracts);
     an_unwrap_shares_its_block(&contracts);
-    a_reorganisation_moves_an_unwrap(&contracts);
+    a_reorg_moves_an_unwrap(&contracts);
     the_server_is_killed_while_an_allowance_stands(&mut strongroom, &contracts);
     strongroom.agrees_with_its_chain(NETWORK);
     contracts.assert_reconciled();
@@ -481,7 +481,7 @@ fn an_unwrap_shares_its_block(contracts: &Contracts) {
     contracts.await_books();
 }
 
-fn a_reorganisation_moves_an_unwrap(contracts: &Contracts) {
+fn a_reorg_moves_an_unwrap(contracts: &Contracts) {
     let call = contracts.desk.start_transfer(&contracts.request(
         &contracts.fund,
         "weth.withdraw",
@@ -490,9 +490,9 @@ fn a_reorganisation_moves_an_unwrap(contracts: &Contracts) {
     ));
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();
-    contracts.node.reorganise(FINAL);
+    contracts.node.reorg(FINAL);
     // The server takes the ether back, and submits the call again.
-    contracts.desk.await_alert("a reorganisation has undone the transfer");
+    contracts.desk.await_alert("a reorg has undone the transfer");
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();
 }

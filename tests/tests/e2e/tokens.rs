@@ -200,7 +200,7 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["broadcast"]);
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
-    // The transfer fails only when no reorganisation can undo the transaction any more.
+    // The transfer fails only when no reorg can undo the transaction any more.
     strongroom.networks.mine(Network::ETHEREUM_DEV, SETTLED);
     desk.wait_for(&transfer, &["failed"]);
     assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");

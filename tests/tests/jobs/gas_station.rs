@@ -104,7 +104,7 @@ impl Scenario for Collection {
         .await;
         assert_eq!(self.chain.count(), 2);
         // Nobody is credited with what was moved.
-        log.assert_counts(&[("deposit.seen", 2), ("deposit.reorganised", 0)]).await;
+        log.assert_counts(&[("deposit.seen", 2), ("deposit.reverted", 0)]).await;
     }
 }
 

@@ -59,7 +59,7 @@ jobs! {
     deposits_in_a_block_that_a_node_lacks_are_credited_once: transfers::SkippedBlock,
     transfers_are_signed_submitted_and_confirmed_once: transfers::Payment,
     transfers_that_an_hsm_has_signed_are_confirmed_once: transfers::SignedPayment,
-    transfers_that_a_reorganisation_undid_are_confirmed_again: transfers::UndonePayment,
+    transfers_that_a_reorg_undid_are_confirmed_again: transfers::UndonePayment,
     transfers_that_were_signed_twice_are_found_by_what_they_spend: transfers::SignedTwice,
     nonces_that_others_have_used_raise_an_alarm: transfers::LostNonce,
     rotated_wallets_are_emptied_once: transfers::Sweep,

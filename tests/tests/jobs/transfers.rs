@@ -453,7 +453,7 @@ impl Scenario for UndonePayment {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.reorganised", 1), ("transfer.confirmed", 2)]).await;
+        log.assert_counts(&[("transfer.reverted", 1), ("transfer.confirmed", 2)]).await;
         log.assert_counts(&[("account.hold-posted", 2), ("wallet.reservation-restored", 1)]).await;
     }
 }

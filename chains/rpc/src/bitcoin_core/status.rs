@@ -4,7 +4,7 @@
 //! index (`-txindex`). Otherwise this module searches the blocks from the tip down. It follows each
 //! block's link to the previous one, so that all blocks belong to one chain, and also finds
 //! transactions whose outputs are all spent. It stops [`REORG_MARGIN`] blocks below the caller's
-//! height, because a reorganisation can move a transaction to a lower block than the tip at its
+//! height, because a reorg can move a transaction to a lower block than the tip at its
 //! submission.
 
 use serde::Deserialize;
@@ -15,7 +15,7 @@ use super::{BitcoinNode, absent_if, off_chain_is_absent};
 use crate::hash::Hash;
 use crate::{Inclusion, NodeError, TransactionStatus};
 
-/// Deeper than any ordinary reorganisation of Bitcoin or Litecoin.
+/// Deeper than any ordinary reorg of Bitcoin or Litecoin.
 pub(super) const REORG_MARGIN: u64 = 100;
 /// How often a search starts again because the chain has changed. After that the node counts as
 /// unavailable.
@@ -73,7 +73,7 @@ async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStat
         Some(Response { blockhash: Some(Hash(block)) }) => block,
     };
     let answer = node.rpc.request::<Header>("getblockheader", json!([block, true])).await;
-    // The index may still have a block that a reorganisation removed.
+    // The index may still have a block that a reorg removed.
     let Some(header) = off_chain_is_absent(answer)? else { return Ok(None) };
     let Some(confirmations) = u64::try_from(header.confirmations).ok().filter(|n| *n > 0) else {
         return Ok(None);

@@ -59,7 +59,7 @@ impl BitcoinNode {
     }
 }
 
-/// `None` if the node doesn't find the transaction, also because a reorganisation removed its block.
+/// `None` if the node doesn't find the transaction, also because a reorg removed its block.
 async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
     let answer = node.rpc.request::<String>(METHOD, request).await;
@@ -138,7 +138,7 @@ pub(super) async fn spender(
     }
     let mut next = Some(node.tip().await?.hash);
     while let Some(hash) = next {
-        // After a reorganisation the caller asks again.
+        // After a reorg the caller asks again.
         let Some(block) = node.block(&hash).await? else { return Ok(None) };
         if let Some(spender) =
             block.transactions.iter().find(|transaction| transaction.inputs.contains(spent))

@@ -351,7 +351,7 @@ fn a_reserved_utxo_must_still_be_on_the_chain() {
 }
 
 #[test]
-fn a_utxo_that_a_reorganisation_removed_is_no_difference() {
+fn a_utxo_that_a_reorg_removed_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.coin(1, 500);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });

@@ -161,7 +161,7 @@ impl EthereumNode {
         }
         // A sum that has reached 2^128 says nothing. Only a token's own contract can cause that.
         flows.retain(|_, flow| flow.sources.max(flow.uses).units() < u128::MAX);
-        // Balances are read by height, so after a reorganisation some would be of another block.
+        // Balances are read by height, so after a reorg some would be of another block.
         if self.block_hash(height).await?.as_ref() != Some(&block.hash.0) {
             return Err(self.chain_changed());
         }

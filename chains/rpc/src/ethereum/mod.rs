@@ -245,7 +245,7 @@ impl EthereumNode {
                 holdings.add(address, *item, balance);
             }
         }
-        // Balances are read by height, so after a reorganisation some would be of another block.
+        // Balances are read by height, so after a reorg some would be of another block.
         if self.block_hash(height).await?.ok_or_else(chain_changed)? != holdings.at.hash {
             return Err(chain_changed());
         }

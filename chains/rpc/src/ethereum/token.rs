@@ -135,7 +135,7 @@ fn is_same(address: &Address, other: &Address) -> bool {
 }
 
 /// Needs everything that a transaction has logged. The place of a token is its log's number among those of such
-/// events. Its number in the block would be another one after a reorganisation, and the same deposit could be
+/// events. Its number in the block would be another one after a reorg, and the same deposit could be
 /// credited again.
 pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Txid, logs: &[Log]) {
     let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));

@@ -111,7 +111,7 @@ impl StarknetNode {
                 holdings.add(address, *asset, balance);
             }
         }
-        // Balances are read by height, so after a reorganisation some would be of another block.
+        // Balances are read by height, so after a reorg some would be of another block.
         let header = self.header(&at(height)).await?.ok_or_else(chain_changed)?;
         if header.at().hash != holdings.at.hash {
             return Err(chain_changed());

@@ -1,4 +1,4 @@
-//! A reorganisation can take back a deposit that its client has spent. The job `overdrafts` raises an alarm while the
+//! A reorg can take back a deposit that its client has spent. The job `overdrafts` raises an alarm while the
 //! client owes money.
 
 use strongroom_commands::overdrafts::Overdrafts;
@@ -16,7 +16,7 @@ async fn an_overdraft_raises_an_alarm_until_a_deposit_covers_it() {
     bus.withdraw(&wallet, 700, 100).await;
     assert!(job.items().is_empty());
     let deposit = DepositId::derive(wallet.network, txid(1).as_str());
-    bus.run(Command::ReorganiseDeposit { deposit }).await;
+    bus.run(Command::RevertDeposit { deposit }).await;
     assert_eq!(job.items(), [wallet.account]);
     let Ok(Next::Wait(wait)) = job.step(&wallet.account, &mut ()).await else { panic!("no alarm") };
     assert!(wait.alarm.is_some() && wait.reason.contains("(800 wei)"), "{wait:?}");

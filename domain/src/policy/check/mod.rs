@@ -160,7 +160,7 @@ impl Policy {
             return invalid("settled_after must be at least a network's confirmations");
         }
         // A node's new gate counts its events from 1 again. If anything there waited for a second block, that would look
-        // like a reorganisation.
+        // like a reorg.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.settled_after).any(waits) {
             return invalid(

@@ -6,7 +6,7 @@ use crate::{
     deposit::BlockRef,
     tests::scenario::given,
     transfer::{
-        AbandonmentApproved, Approved, AttemptBroadcast, Reorganised, tests::requested_by_maker,
+        AbandonmentApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_maker,
     },
 };
 use uuid::Uuid;
@@ -240,10 +240,10 @@ fn a_raised_max_fee_applies_at_once() {
 
 /// Only a quorum can cancel the transfer then.
 #[test]
-fn any_transaction_can_confirm_after_a_reorganisation() {
+fn any_transaction_can_confirm_after_a_reorg() {
     let undone = || -> Vec<TransferEvent> {
-        let reorganised = Reorganised { block: block() };
-        vec![attempt(2, 5).into(), confirmed(1, None, 4).into(), reorganised.into()]
+        let reverted = Reverted { block: block() };
+        vec![attempt(2, 5).into(), confirmed(1, None, 4).into(), reverted.into()]
     };
     // The second attempt was being signed when the first was confirmed, and others may have
     // completed it.

@@ -248,8 +248,8 @@ impl CustodyStory {
                     internal.to
                 ))
             }
-            TransferEvent::Reorganised(_) if self.moves.contains(&id) => {
-                Some(format!("According to the server, a reorganisation undid move {id}."))
+            TransferEvent::Reverted(_) if self.moves.contains(&id) => {
+                Some(format!("According to the server, a reorg undid move {id}."))
             }
             TransferEvent::Failed(_)
             | TransferEvent::Lapsed(_)

@@ -80,13 +80,11 @@ impl PaymentNarrator<'_> {
                 approved.proposal
             ),
             TransferEvent::Confirmed(confirmed) => self.confirmation(confirmed),
-            TransferEvent::Reorganised(reorganised) => format!(
-                "According to the server, a reorganisation undid it: {} is no longer on the blockchain.",
-                block(&reorganised.block)
+            TransferEvent::Reverted(reverted) => format!(
+                "According to the server, a reorg undid it: {} is no longer on the blockchain.",
+                block(&reverted.block)
             ),
-            TransferEvent::Settled(_) => {
-                "No reorganisation should undo it: enough blocks follow.".into()
-            }
+            TransferEvent::Settled(_) => "No reorg should undo it: enough blocks follow.".into(),
             TransferEvent::Abandoned(abandoned) => format!(
                 "Attempt {} cancelled it on the blockchain: the payment can't happen any more.\n{}",
                 abandoned.attempt,

@@ -213,7 +213,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::PartiallySigned(_)
         | TransferEvent::AttemptBroadcast(_) => ChapterTitle::Transaction,
         TransferEvent::Confirmed(_)
-        | TransferEvent::Reorganised(_)
+        | TransferEvent::Reverted(_)
         | TransferEvent::Settled(_)
         | TransferEvent::Abandoned(_)
         | TransferEvent::Lapsed(_)

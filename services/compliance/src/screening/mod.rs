@@ -206,7 +206,7 @@ impl Job for Screening {
         let topic = topic_of(about);
         let record =
             self.desk.run(move |desk| desk.store.add_about(topic, client, &record, now)).await?;
-        // After a reorganisation, another payment can be in the deposit's place. The findings aren't about that one, so
+        // After a reorg, another payment can be in the deposit's place. The findings aren't about that one, so
         // the next step asks again.
         let after = self.custody.read(|state| ScreenedPayment::from_state(state, about));
         if after.is_none_or(|after| after.queries != queries_before) {

@@ -163,7 +163,7 @@ impl Observer {
                     is_credited: matches!(deposit, Deposit::Credited(_)),
                 })
             }
-            Deposit::Reorganised(seen) => {
+            Deposit::Reverted(seen) => {
                 self.request(ObserverItem::Block(chain.network, seen.block.height));
                 None
             }

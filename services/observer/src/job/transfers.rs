@@ -43,7 +43,7 @@ struct ClaimedPayment {
 struct OpenTransfer {
     fact: ChainFact,
     content: Digest,
-    /// The confirmations that no reorganisation is expected to undo.
+    /// The confirmations that no reorg is expected to undo.
     settled_after: u64,
     /// Whether nothing but its expiry excludes a transaction.
     must_expire: bool,
@@ -166,7 +166,7 @@ impl Observer {
 }
 
 impl TransferMemory {
-    /// Notes the payment that the log calls confirmed, or that a reorganisation has undone it.
+    /// Notes the payment that the log calls confirmed, or that a reorg has undone it.
     fn note(&mut self, state: &State, id: TransferId) {
         let payment = claimed_payment(state, id);
         if state.open_transfers.contains(&id) && payment != self.payment {

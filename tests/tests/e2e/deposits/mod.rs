@@ -5,7 +5,7 @@
 mod faults;
 mod odd;
 mod policy;
-mod reorganisations;
+mod reorgs;
 mod tokens;
 
 use std::collections::BTreeMap;

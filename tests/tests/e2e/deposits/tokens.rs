@@ -77,7 +77,7 @@ async fn only_tokens_of_the_policy_are_credited() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_deposit_that_is_reorganised_away_is_reversed() {
+async fn a_token_deposit_that_is_reorged_away_is_reversed() {
     let node = Anvil::start();
     let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let watching = watched.watch_anvil(&node);
@@ -86,10 +86,10 @@ async fn a_token_deposit_that_is_reorganised_away_is_reversed() {
     node.mine(CONFIRMATIONS);
     until_credited(&watched, 1).await;
     assert_eq!(held(&watched), (5_000, 5_000));
-    node.reorganise(CONFIRMATIONS);
+    node.reorg(CONFIRMATIONS);
     node.mine(1);
     let is_gone = |state: &State| {
-        state.deposits.values().all(|deposit| matches!(deposit, Deposit::Reorganised(_)))
+        state.deposits.values().all(|deposit| matches!(deposit, Deposit::Reverted(_)))
     };
     watched.until("reversed", is_gone).await;
     assert_eq!(held(&watched), (0, 0));

@@ -401,7 +401,7 @@ fn signers_refuse_an_invented_deposit_that_is_seen_again() {
     cluster.rejects("lightning-deposit-seen-again", |ledger| {
         let (deposit, one_satoshi) = arrival(&node.wallet, "cd", 1);
         ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
-        ledger.run(Command::ReorganiseDeposit { deposit });
+        ledger.run(Command::RevertDeposit { deposit });
         let (_, seen) = arrival(&node.wallet, "cd", 100_000_000_000);
         let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
         ledger.force_event(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);

@@ -160,9 +160,9 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     link.follow(&alone.after(cluster.ledger.head().position));
     let reply = link.ask(&SignerRequest::Abstain { transfer });
     answers("time-sworn-off-where-it-is-over", &reply);
-    // The signer also doesn't abstain if a reorganisation is said to have undone the payment.
+    // The signer also doesn't abstain if a reorg is said to have undone the payment.
     let told = alone.head().position;
-    alone.run(Command::ReorganiseTransfer { transfer });
+    alone.run(Command::RevertTransfer { transfer });
     link.follow(&alone.after(told));
     link.cover(&alone);
     let reply = link.ask(&SignerRequest::Abstain { transfer });

@@ -224,11 +224,11 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
             });
             write_observation(ledger, observation(&shown, fact, FIRST));
         }),
-        ("observer-signature-from-before-reorganisation", |ledger, ether| {
+        ("observer-signature-from-before-reorg", |ledger, ether| {
             let seen = new_deposit(ether);
             let deposit = see(ledger, seen.clone());
             let earlier = observation(ledger, ChainFact::Deposit(deposit), FIRST);
-            ledger.run(Command::ReorganiseDeposit { deposit });
+            ledger.run(Command::RevertDeposit { deposit });
             see(ledger, DepositSeen { block: later_block(), ..seen });
             write_observation(ledger, earlier);
         }),

@@ -227,7 +227,7 @@ async fn submitting_bytes_of_another_transaction_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reorganisation_shows_as_another_hash_at_the_same_height() {
+async fn a_reorg_shows_as_another_hash_at_the_same_height() {
     for node in nodes() {
         let client = node.client();
         node.mine(5);
@@ -249,7 +249,7 @@ async fn a_reorganisation_shows_as_another_hash_at_the_same_height() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transaction_is_found_after_a_reorganisation_moved_it() {
+async fn a_transaction_is_found_after_a_reorg_moved_it() {
     for node in nodes() {
         let client = node.client();
         let spender = Spender::on(node.as_ref(), 11);

@@ -147,7 +147,7 @@ async fn a_reverted_transaction_is_included_but_did_not_succeed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reorganisation_takes_its_transactions_away() {
+async fn a_reorg_takes_its_transactions_away() {
     let node = Anvil::start();
     let client = node.client();
     node.mine(3);
@@ -157,7 +157,7 @@ async fn a_reorganisation_takes_its_transactions_away() {
     let before = client.block_hash(4).await.unwrap();
     assert!(before.is_some());
 
-    node.reorganise(2);
+    node.reorg(2);
     node.mine(1);
 
     assert_eq!(client.block_hash(3).await.unwrap(), below);

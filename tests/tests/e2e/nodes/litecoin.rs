@@ -34,7 +34,7 @@ async fn a_peg_out_is_an_ordinary_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reorganisation_replaces_a_deposit_by_a_conflicting_one() {
+async fn a_reorg_replaces_a_deposit_by_a_conflicting_one() {
     let node = Core::litecoind();
     let client = node.client();
     let txid = node.fund(&node.new_address(), 70_000_000);
@@ -43,7 +43,7 @@ async fn a_reorganisation_replaces_a_deposit_by_a_conflicting_one() {
     let status = client.transaction_status(&txid.as_str().into(), before.height).await.unwrap();
     assert!(matches!(status, TransactionStatus::InBlock(at) if at.confirmations == 3));
 
-    let rival = node.reorganise_away(&txid);
+    let rival = node.reorg_away(&txid);
 
     assert_eq!(client.tip().await.unwrap().height, before.height + 1);
     let gone = client.transaction_status(&txid.as_str().into(), before.height).await.unwrap();

@@ -94,7 +94,7 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
 }
 
 #[test]
-fn a_payment_undone_by_a_reorganisation_is_sent_again() {
+fn a_payment_undone_by_a_reorg_is_sent_again() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
     let desk = &strongroom.desk;
@@ -104,10 +104,10 @@ fn a_payment_undone_by_a_reorganisation_is_sent_again() {
     let story = desk.wait_for(&transfer, &["confirmed"]);
     let left = desk.available(&payments[0].custody.account);
 
-    strongroom.networks.ethereum.reorganise(FINAL);
+    strongroom.networks.ethereum.reorg(FINAL);
     let undone = desk.wait_for(&transfer, &["broadcast"]);
     assert_eq!(undone["transaction"]["paid"], Value::Null);
-    desk.await_alert("a reorganisation has undone the transfer");
+    desk.await_alert("a reorg has undone the transfer");
     has(&strongroom, &text(&sent, "txid"));
     let available = desk.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");

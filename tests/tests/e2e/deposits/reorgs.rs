@@ -1,4 +1,4 @@
-//! Reorganisations of the chain. Each deposit that a chain no longer has is reversed by an event,
+//! Reorgs of the chain. Each deposit that a chain no longer has is reversed by an event,
 //! whether it was credited or not.
 
 use super::{CONFIRMATIONS, PAID, PAID_WEI, WatchedAddress, deposit_at_hash, deposit_of};
@@ -6,7 +6,7 @@ use strongroom_domain::Network;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reorganisation_before_the_credit_delays_it() {
+async fn a_reorg_before_the_credit_delays_it() {
     let node = Core::litecoind();
     let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
     let watching = watched.watch_bitcoin(&node);
@@ -17,7 +17,7 @@ async fn a_reorganisation_before_the_credit_delays_it() {
     let first = node.block_hash(node.height());
     // The payment returns to the memory pool and is included in the new branch's first block. That
     // branch is a block longer, so the payment has two confirmations.
-    node.reorganise(1);
+    node.reorg(1);
     watched
         .until("seen in another block", |state| {
             let seen = state.deposits[&deposit].seen().unwrap();
@@ -28,7 +28,7 @@ async fn a_reorganisation_before_the_credit_delays_it() {
     assert_eq!(watched.total(), 0);
     node.mine(CONFIRMATIONS - 2);
     watched.until_credited(deposit).await;
-    assert_eq!(watched.history(deposit).await, ["seen", "reorganised", "seen-again", "credited"]);
+    assert_eq!(watched.history(deposit).await, ["seen", "reverted", "seen-again", "credited"]);
     assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
     watched.assert_replays().await;
     watching.kill();
@@ -43,7 +43,7 @@ async fn a_credited_deposit_that_is_mined_again_is_credited_again() {
     let deposit = deposit_of(&node, &watched, &txid);
     let first = node.mine(CONFIRMATIONS).remove(0);
     watched.until_credited(deposit).await;
-    node.reorganise(CONFIRMATIONS);
+    node.reorg(CONFIRMATIONS);
     watched
         .until("credited in another block", |state| {
             let current = &state.deposits[&deposit];
@@ -52,7 +52,7 @@ async fn a_credited_deposit_that_is_mined_again_is_credited_again() {
         .await;
     assert_eq!(
         watched.history(deposit).await,
-        ["seen", "credited", "reorganised", "seen-again", "credited"]
+        ["seen", "credited", "reverted", "seen-again", "credited"]
     );
     assert_eq!((watched.total(), watched.held()), (u128::from(PAID), u128::from(PAID)));
     watched.assert_replays().await;
@@ -68,17 +68,17 @@ async fn a_deposit_is_reversed_if_its_inputs_are_spent_elsewhere() {
     let deposit = deposit_of(&node, &watched, &txid);
     node.mine(CONFIRMATIONS);
     watched.until_credited(deposit).await;
-    node.reorganise_away(&txid);
-    watched.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
+    node.reorg_away(&txid);
+    watched.until("reversed", |state| super::is(state, deposit, "reverted")).await;
     watching.until_read(node.height()).await;
-    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reorganised"]);
+    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reverted"]);
     assert_eq!((watched.total(), watched.held()), (0, 0));
     watched.assert_replays().await;
     watching.kill();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reorganisation_while_the_watcher_was_down_is_found() {
+async fn a_reorg_while_the_watcher_was_down_is_found() {
     let node = Core::litecoind();
     let watched = WatchedAddress::open(Network::LITECOIN_REGTEST).await;
     let watching = watched.watch_bitcoin(&node);
@@ -87,14 +87,14 @@ async fn a_reorganisation_while_the_watcher_was_down_is_found() {
     node.mine(CONFIRMATIONS);
     watched.until_credited(gone_deposit).await;
     watching.kill();
-    node.reorganise_away(&gone);
+    node.reorg_away(&gone);
     let new = node.fund(watched.address.as_str(), 2 * PAID);
     let new_deposit = deposit_of(&node, &watched, &new);
     // Also after a long time.
     node.mine(200);
     let watching = watched.watch_bitcoin(&node);
     watched.until_credited(new_deposit).await;
-    assert_eq!(watched.history(gone_deposit).await, ["seen", "credited", "reorganised"]);
+    assert_eq!(watched.history(gone_deposit).await, ["seen", "credited", "reverted"]);
     assert_eq!(watched.total(), 2 * u128::from(PAID));
     watching.kill();
 }
@@ -122,7 +122,7 @@ async fn a_chain_that_is_shorter_for_a_while_reverses_no_deposit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ether_deposit_that_is_reorganised_away_is_reversed() {
+async fn an_ether_deposit_that_is_reorged_away_is_reversed() {
     let node = Anvil::start();
     let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let watching = watched.watch_anvil(&node);
@@ -130,10 +130,10 @@ async fn an_ether_deposit_that_is_reorganised_away_is_reversed() {
     let deposit = deposit_at_hash(&watched, &hash);
     node.mine(CONFIRMATIONS);
     watched.until_credited(deposit).await;
-    node.reorganise(CONFIRMATIONS);
+    node.reorg(CONFIRMATIONS);
     node.mine(1);
-    watched.until("reversed", |state| super::is(state, deposit, "reorganised")).await;
-    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reorganised"]);
+    watched.until("reversed", |state| super::is(state, deposit, "reverted")).await;
+    assert_eq!(watched.history(deposit).await, ["seen", "credited", "reverted"]);
     assert_eq!((watched.total(), watched.held()), (0, 0));
     watched.assert_replays().await;
     watching.kill();

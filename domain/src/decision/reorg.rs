@@ -1,4 +1,4 @@
-//! What follows when a reorganisation undoes a confirmed payment. Everything that it took is
+//! What follows when a reorg undoes a confirmed payment. Everything that it took is
 //! reserved again, until the chain has decided between the payment's transactions once more.
 
 use super::{DecisionResult, holds, moves, observers, own_node};
@@ -13,7 +13,7 @@ use crate::{
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
-    let events = state.decide_transfer(id, transfer::Command::Reorganise)?;
+    let events = state.decide_transfer(id, transfer::Command::Revert)?;
     own_node::check_undo(state, payment)?;
     Ok(events
         .and(holds::restore(state, payment)?)
@@ -46,7 +46,7 @@ fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     payment.change.iter().cloned().map(remove).collect()
 }
 
-/// Records that the payment is so deep in its chain that no reorganisation is expected to undo it. Its transaction is
+/// Records that the payment is so deep in its chain that no reorg is expected to undo it. Its transaction is
 /// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
 pub(super) fn settle(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Settle)?;

@@ -131,7 +131,7 @@ pub(super) fn missing_approvers(names: &Names, proposal: &Row) -> Option<String>
     let answers = proposal.rows("answers");
     let has_answered = |id: &str| answers.iter().any(|answer| answer.text("approver") == id);
     let group = proposal.texts("group").into_iter();
-    let missing = group.filter(|id| *id != proposal.text("maker") && !has_answered(id));
+    let missing = group.filter(|id| *id != proposal.text("initiator") && !has_answered(id));
     let people = missing.map(|id| Some(names.get(&id.parse::<PersonId>().ok()?)?.to_string()));
     let people: Vec<_> = people.collect::<Option<_>>()?;
     (1..=MAX_NAMES).contains(&people.len()).then(|| people.join(", "))
@@ -161,7 +161,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
         }),
         // The withdrawal's own page has its button.
         ("transfer", _) => None,
-        (_, "open") if proposal.text("maker") == me => Some(Button {
+        (_, "open") if proposal.text("initiator") == me => Some(Button {
             path: format!("/api/v1/approvals/{id}/cancel"),
             does: "Cancel this proposal",
             done: "Cancelled. Nobody can answer it any more.",
@@ -415,7 +415,7 @@ mod tests {
 
     fn proposal(kind: &str, state: &str) -> Row {
         let row = json!({
-            "proposal": "p", "kind": kind, "state": state, "maker": "ian", "group": PEOPLE,
+            "proposal": "p", "kind": kind, "state": state, "initiator": "ian", "group": PEOPLE,
             "answers": [{ "approver": PEOPLE[0], "answer": "approve" }],
         });
         Row(row.as_object().unwrap().clone())
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_officer_vetoes_and_only_the_maker_cancels() {
+    fn only_an_officer_vetoes_and_only_the_initiator_cancels() {
         let path = |kind, state, me, is_officer| {
             button(&proposal(kind, state), me, is_officer).map(|button| button.path)
         };

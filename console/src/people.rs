@@ -89,7 +89,7 @@ struct WaitingChange {
     person: PersonId,
     title: Markup,
     name: String,
-    maker: String,
+    initiator: String,
     left: Markup,
 }
 
@@ -231,8 +231,9 @@ fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<W
     let may_read = context.may("read-proposals");
     context.state(|state| {
         let proposals = state.open_proposals.iter();
-        let readable = proposals.filter(|(maker, _)| may_read || *maker == context.caller.person);
-        let changes = readable.filter_map(|(maker, id)| {
+        let readable =
+            proposals.filter(|(initiator, _)| may_read || *initiator == context.caller.person);
+        let changes = readable.filter_map(|(initiator, id)| {
             let Proposal::Open(answers) = state.proposals.get(id)? else { return None };
             let Subject::People(change) = &answers.opened.subject else { return None };
             let person = change.person()?;
@@ -249,7 +250,7 @@ fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<W
                     plain(&title)
                 },
                 name: context.person(&person.to_string()),
-                maker: context.person(&maker.to_string()),
+                initiator: context.person(&initiator.to_string()),
                 left: time_left(&expires_at.to_string(), context.now),
             })
         });

@@ -167,7 +167,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         waiting,
         entries: item.rows("entries"),
         can_stop: row.text("state") == "approved" && context.is_officer(),
-        can_cancel: is_early && row.text("maker") == context.me(),
+        can_cancel: is_early && row.text("initiator") == context.me(),
     };
     context.page("Withdrawal", &page)
 }
@@ -275,7 +275,7 @@ impl Timeline<'_> {
         let ended = |title: &str| Step::new(Tone::Stopped, title, row.text("reason"));
         Some(match kind {
             "transfer.requested" => {
-                done(&format!("Requested by {}", (self.name)(row.text("maker"))))
+                done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
             }
             "transfer.move-requested" => done("Started by the server, within an approved limit"),
             "transfer.batch-formed" => done("Formed by the server, to pay several withdrawals"),
@@ -311,7 +311,7 @@ impl Timeline<'_> {
             "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
-            "transfer.cancelled" => ended("Cancelled by its maker"),
+            "transfer.cancelled" => ended("Cancelled by its initiator"),
             "transfer.expired" => ended("Expired"),
             _ => return None,
         })
@@ -339,7 +339,7 @@ impl Timeline<'_> {
         let number = refusal.get("attempt");
         let is_same = |value: &Row| value.get("attempt") == number;
         let first = self.item.rows("refusals").into_iter().find(is_same)?;
-        if first.position() != refusal.position() || row.get("maker").is_null() {
+        if first.position() != refusal.position() || row.get("initiator").is_null() {
             return None;
         }
         let attempt = self.item.rows("attempts").into_iter().find(is_same)?;
@@ -395,7 +395,7 @@ mod tests {
             { "rule": "<b>", "passed": true, "reason": "the destination is on the allowlist" },
         ]});
         let row = json!({
-            "state": "failed", "maker": "maker-1", "reason": "<script>", "decision": decision,
+            "state": "failed", "initiator": "ian-1", "reason": "<script>", "decision": decision,
             "delay_s": 600,
         });
         let item = json!({
@@ -422,7 +422,7 @@ mod tests {
         assert_eq!(
             texts,
             [
-                ("Requested by person …maker-1", ""),
+                ("Requested by person …ian-1", ""),
                 ("Approved by you", ""),
                 ("Approved", "Time lock: 10 min"),
                 ("Refused by signer …oslo", "too late (signer-expired)"),
@@ -436,7 +436,7 @@ mod tests {
     #[test]
     fn what_signers_refused_is_shown_beside_what_was_approved() {
         let row = json!({
-            "maker": "maker-1", "asset": "litecoin/ltc", "amount": "85000000", "max_fee": "5000",
+            "initiator": "ian-1", "asset": "litecoin/ltc", "amount": "85000000", "max_fee": "5000",
             "destination": "ltc1qgood", "subtract_fee": false,
         });
         let pays = |to: &str| json!({ "asset": "litecoin/ltc", "to": to, "amount": "85000000" });

@@ -200,7 +200,7 @@ COMMENT ON COLUMN keys_and_quorums.backups IS 'How many signers have a backup of
 COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';
 
 CREATE VIEW policy_and_people AS
-SELECT p.kind, p.state, p.maker, p.approvals_needed,
+SELECT p.kind, p.state, p.initiator, p.approvals_needed,
   ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'approve'
     ORDER BY r.row) AS approved_by,
   ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'decline'
@@ -213,7 +213,7 @@ SELECT 'policy-tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_sin
 FROM reports.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
 COMMENT ON VIEW policy_and_people IS 'Every change that was asked for, also refused ones: of policies, people, signers and keys.';
 COMMENT ON COLUMN policy_and_people.kind IS 'policy-tightened: one officer can forbid more, which needs no quorum.';
-COMMENT ON COLUMN policy_and_people.maker IS 'The person who asked. This person can''t approve.';
+COMMENT ON COLUMN policy_and_people.initiator IS 'The person who asked. This person can''t approve.';
 
 CREATE VIEW integrity AS
 SELECT c.size, encode(c.root, 'hex') AS root, c.witnesses, c.seen_at, c.root = e.root AS same_log, c.size AS entry,

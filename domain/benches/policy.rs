@@ -150,7 +150,7 @@ impl TestTransfer {
     fn ask(&self, policy: &Policy) -> usize {
         let decision = policy.evaluate(&PolicyInput {
             intent: &self.intent,
-            maker: PersonId(id(9)),
+            initiator: PersonId(id(9)),
             client: ClientId(id(5)),
             class: None,
             wallet_tier: Tier::Hot,

@@ -42,7 +42,7 @@ pub enum Command {
     // Proposals.
     /// Asks a quorum about `subject`. Transfers, keys and changes of key shares have commands of
     /// their own.
-    Propose { proposal: ProposalId, subject: Subject, maker: PersonId, expires_at: Timestamp },
+    Propose { proposal: ProposalId, subject: Subject, initiator: PersonId, expires_at: Timestamp },
     /// Records that a person approved or declined a proposal.
     AnswerProposal {
         proposal: ProposalId,
@@ -84,7 +84,7 @@ pub enum Command {
         plan: CeremonyPlan,
         /// For a multisig key: the cosigners besides the plan's participants.
         cosigners: Vec<Cosigner>,
-        maker: PersonId,
+        initiator: PersonId,
         expires_at: Timestamp,
     },
     /// Records the message that a participant sent to all others in a round of a ceremony.
@@ -103,7 +103,7 @@ pub enum Command {
     RequestKeyChange {
         proposal: ProposalId,
         change: KeyChange,
-        maker: PersonId,
+        initiator: PersonId,
         expires_at: Timestamp,
     },
     /// Records that a holder has its new share.
@@ -163,7 +163,12 @@ pub enum Command {
 
     // Transfers, until they are approved.
     /// Asks for a payment. The policy decides who must approve it.
-    RequestTransfer { intent: Intent, proposal: ProposalId, maker: PersonId, expires_at: Timestamp },
+    RequestTransfer {
+        intent: Intent,
+        proposal: ProposalId,
+        initiator: PersonId,
+        expires_at: Timestamp,
+    },
     /// The server asks a quorum to refill a wallet of ours that runs low.
     RequestRefill {
         intent: Intent,

@@ -79,7 +79,7 @@ rules! {
     PolicyDelay = "policy-delay",
     /// An officer alone can only put a stricter policy in force, and this one is not.
     PolicyTightens = "policy-tightens",
-    /// The maker of a proposal can't approve it.
+    /// The initiator of a proposal can't approve it.
     MakerChecker = "maker-checker",
     /// The person is not in the group that decides this.
     ApproverNotInGroup = "approver-not-in-group",
@@ -97,8 +97,8 @@ rules! {
     ProposalKind = "proposal-kind",
     /// The proposal has expired, or would expire too late.
     ProposalExpiry = "proposal-expiry",
-    /// Only the maker may do this.
-    NotTheMaker = "not-the-maker",
+    /// Only the initiator may do this.
+    NotTheInitiator = "not-the-initiator",
     /// The account doesn't exist, exists already, or is in another asset.
     AccountState = "account-state",
     /// The account's available balance is too low.

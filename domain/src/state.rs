@@ -426,18 +426,18 @@ impl State {
             self.count_book_transfer(id, time);
         }
         let proposal = self.proposals.entry(id).or_default();
-        let maker = proposal.answers().map(|answers| answers.opened.maker);
+        let initiator = proposal.answers().map(|answers| answers.opened.initiator);
         proposal.evolve(event, time)?;
         if matches!(proposal, Proposal::Closed(_)) {
             self.closed.add(ClosedItem::Proposal(id), time);
         }
-        match (proposal.answers().map(|answers| &answers.opened), maker) {
+        match (proposal.answers().map(|answers| &answers.opened), initiator) {
             (Some(Opened { subject: Subject::Transfer(_), .. }), _) | (None, None) => {}
             (Some(opened), _) => {
-                self.open_proposals.insert((opened.maker, id));
+                self.open_proposals.insert((opened.initiator, id));
             }
-            (None, Some(maker)) => {
-                self.open_proposals.remove(&(maker, id));
+            (None, Some(initiator)) => {
+                self.open_proposals.remove(&(initiator, id));
             }
         }
         Ok(())
@@ -446,10 +446,11 @@ impl State {
     /// Counts a proposal towards the limits on book transfers, if it is one.
     fn count_book_transfer(&mut self, id: ProposalId, time: Timestamp) {
         let opened = self.proposal(id).answers().map(|answers| &answers.opened);
-        if let Some(Opened { subject: Subject::BookTransfer(book_transfer), maker, .. }) = opened
+        if let Some(Opened { subject: Subject::BookTransfer(book_transfer), initiator, .. }) =
+            opened
             && self.policy().is_ok_and(Policy::limits_book_transfers)
         {
-            for debit in book_transfer.debits(self, *maker) {
+            for debit in book_transfer.debits(self, *initiator) {
                 self.book_usage.count_final(debit.groups(), debit.asset, debit.amount, time);
             }
         }

@@ -122,7 +122,7 @@ impl Desk {
         let proposals = proposals.map_err(|error| error.to_string())?;
         let mut outcome = Ok(());
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
-            if proposal["maker"] != approvers[2].id.as_str() {
+            if proposal["initiator"] != approvers[2].id.as_str() {
                 continue;
             }
             for colleague in &approvers[..2] {

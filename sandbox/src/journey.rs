@@ -531,9 +531,9 @@ impl Deployment {
     /// Mines blocks until the wallet has moved an asset from a client's address to its own address,
     /// that of `home`. Returns the transfer.
     pub fn collect(&self, home: &Custody, asset: Asset) -> Value {
-        // The server asks for such a move itself, so nobody is its maker.
+        // The server asks for such a move itself, so nobody is its initiator.
         let is_move = |transfer: &&Value| {
-            transfer["maker"].is_null()
+            transfer["initiator"].is_null()
                 && transfer["destination"] == home.address.as_str()
                 && transfer["asset"] == asset.to_string().as_str()
                 && transfer["state"] == "confirmed"

@@ -176,7 +176,7 @@ impl Application {
                 return None;
             };
             let is_new = !state.governance.in_force().ok()?.people.contains_key(&person.id);
-            (is_new && answers.opened.maker == caller.person).then_some(person.id)
+            (is_new && answers.opened.initiator == caller.person).then_some(person.id)
         });
         let what = "open enrolment of yours";
         person.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })

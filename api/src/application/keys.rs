@@ -142,7 +142,7 @@ impl Application {
         let proposal = ProposalId(self.bus().new_id());
         let expires_at = self.expiry(expires_in_s);
         let plan = CeremonyPlan { key, protocol, threshold, participants };
-        let maker = caller.person;
+        let initiator = caller.person;
         // The key's wallets can only be on a network of the policy, so a cosigner's key must fit one of these.
         let networks: Vec<&Chain> = self.bus().read(|state| {
             let policy = state.governance.in_force().ok().map(|governance| &governance.policy);
@@ -160,7 +160,7 @@ impl Application {
             }
         });
         let cosigners = cosigners.collect::<Result<Vec<_>, _>>()?;
-        let command = Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
+        let command = Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
         let response = json!({
             "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
         });
@@ -391,8 +391,8 @@ impl Application {
             "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
             "change": &change,
         });
-        let maker = caller.person;
-        let command = Command::RequestKeyChange { proposal, change, maker, expires_at };
+        let initiator = caller.person;
+        let command = Command::RequestKeyChange { proposal, change, initiator, expires_at };
         self.answer(&caller, once, command, response).await
     }
 

@@ -89,7 +89,7 @@ impl Application {
         let ordered = subject.proposal_id();
         let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let expires_at = self.expiry(expires_in_s);
-        let command = Command::Propose { proposal, subject, maker: caller.person, expires_at };
+        let command = Command::Propose { proposal, subject, initiator: caller.person, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let answer = self.answer(caller, once, command, response).await;
         if ordered.is_some()

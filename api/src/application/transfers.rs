@@ -187,8 +187,8 @@ impl Application {
         let max_fee = intent.max_fee;
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
-        let maker = caller.person;
-        let command = Command::RequestTransfer { intent, proposal, maker, expires_at };
+        let initiator = caller.person;
+        let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
         let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         let now = self.bus().now();
         let events = self.bus().read(|state| decide(state, command, now));
@@ -232,8 +232,8 @@ impl Application {
         }
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
-        let maker = caller.person;
-        let command = Command::RequestTransfer { intent, proposal, maker, expires_at };
+        let initiator = caller.person;
+        let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
         if is_new {
             check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         }
@@ -272,15 +272,15 @@ impl Application {
         let id: TransferId = call.id()?;
         let Call { caller, once, .. } = call;
         let row = self.transfer(&caller, id).await?;
-        let maker: Option<PersonId> = self.stop_if_corrupt(row.read("maker"))?;
-        let maker = maker.ok_or_else(|| {
+        let initiator: Option<PersonId> = self.stop_if_corrupt(row.read("initiator"))?;
+        let initiator = initiator.ok_or_else(|| {
             let reason =
                 "nobody requested it, because it stays in our wallets: an officer can stop it";
-            Refusal::new(ErrorCode::NotTheMaker, reason)
+            Refusal::new(ErrorCode::NotTheInitiator, reason)
         })?;
-        if caller.person != maker {
+        if caller.person != initiator {
             let reason = "only the person who requested the transfer can cancel it";
-            return Err(Refusal::new(ErrorCode::NotTheMaker, reason).into());
+            return Err(Refusal::new(ErrorCode::NotTheInitiator, reason).into());
         }
         let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
         let proposal = proposal.ok_or_else(|| {

@@ -43,7 +43,7 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
     });
     let proposals = application::proposal_kinds().map(|kind| OperationRoutes {
         name: format!("propose-{}", kind.name).leak(),
-        permission: Permission::changing(kind.makers).after_step_up(),
+        permission: Permission::changing(kind.initiator_roles).after_step_up(),
         routes: Vec::new(),
     });
     others.chain(rows).chain(proposals).collect()

@@ -21,7 +21,7 @@ use strongroom_domain_testkit::{
         allowlisted, genesis_command, governance_for, link, person, policy_for, quorum,
         simulated_signer,
     },
-    names::{ANN, BEN, CAT, CLIENT, LOG, MAKER, key_of, label, public},
+    names::{ANN, BEN, CAT, CLIENT, INITIATOR, LOG, key_of, label, public},
 };
 use uuid::Uuid;
 
@@ -101,7 +101,7 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
         ..simulated_signer(n)
     });
     let mut people = vec![
-        person(MAKER, &[Role::Initiator], &[]),
+        person(INITIATOR, &[Role::Initiator], &[]),
         person(SECURITY_OFFICER, &[Role::Officer], &[]),
     ];
     people.extend([ANN, BEN, CAT].map(|id| person(id, &[Role::Approver], &["board"])));
@@ -117,9 +117,15 @@ fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestL
     for (ids, keys) in [(LTC, ltc), (ETH, eth)] {
         create_key(&mut ledger, ids, keys);
         let (account, asset) = (ids.account(), ids.asset());
-        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER });
+        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR });
         let (wallet, network, key) = (ids.wallet(), ids.network, ids.key());
-        ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER });
+        ledger.run(Command::CreateWallet {
+            wallet,
+            network,
+            key,
+            tier: Tier::Hot,
+            person: INITIATOR,
+        });
         ledger.derive_address(ids, Branch::Deposit, 0, keys.deposit.clone()).unwrap();
     }
     ledger.derive_address(LTC, Branch::Change, 0, ltc.change.clone()).unwrap();
@@ -132,7 +138,7 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
         proposal,
         plan: plan.clone(),
         cosigners: Vec::new(),
-        maker: MAKER,
+        initiator: INITIATOR,
         expires_at: ledger.in_an_hour(),
     });
     ledger.approve(proposal, &[ANN, BEN]);

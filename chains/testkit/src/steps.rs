@@ -18,7 +18,7 @@ use strongroom_domain_testkit::{
     builders::{abstentions, spends, withdrawal_intent},
     commands::block,
     ledger::standing_policy,
-    names::{ANN, BEN, LOG, MAKER, key_of, label, public, sign},
+    names::{ANN, BEN, INITIATOR, LOG, key_of, label, public, sign},
 };
 use uuid::Uuid;
 
@@ -111,7 +111,7 @@ impl Steps for TestLedger {
 
     fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome {
         let expires_at = self.now.plus_seconds(600);
-        self.execute(Command::Propose { proposal, subject, maker: MAKER, expires_at })?;
+        self.execute(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })?;
         self.cast_vote(proposal, ANN, Answer::Approve)?;
         self.cast_vote(proposal, BEN, Answer::Approve)
     }
@@ -162,7 +162,7 @@ impl Steps for TestLedger {
     fn open_for_another_client(&mut self, n: u8) -> AccountId {
         let account = AccountId(Uuid::from_u128(0xc000 + u128::from(n)));
         let client = ClientId(Uuid::from_u128(0xd000 + u128::from(n)));
-        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), person: MAKER });
+        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), person: INITIATOR });
         account
     }
 
@@ -219,7 +219,12 @@ impl Steps for TestLedger {
 
     fn request_withdrawal(&mut self, intent: Intent, n: u8) -> Outcome {
         let (proposal, expires_at) = (transfer_proposal(n), self.in_an_hour());
-        self.execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        self.execute(Command::RequestTransfer {
+            intent,
+            proposal,
+            initiator: INITIATOR,
+            expires_at,
+        })
     }
 
     fn authorize_attempt(&mut self, n: u8, attempt: u32, unsigned: Bytes, fee: u128) -> Outcome {

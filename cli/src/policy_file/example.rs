@@ -207,7 +207,7 @@ impl Example {
         let usage = self.usage(&intent, &ago, places(&policy.tokens, self.asset)?)?;
         let case = PolicyInput {
             intent: &intent,
-            maker: self.maker(),
+            initiator: self.initiator(),
             client: self.client(),
             class: self.class.as_ref(),
             wallet_tier: self.wallet_tier.unwrap_or(Tier::Hot),
@@ -228,7 +228,7 @@ impl Example {
         Ok(policy.evaluate(&case))
     }
 
-    fn maker(&self) -> PersonId {
+    fn initiator(&self) -> PersonId {
         self.initiator.unwrap_or(PersonId(Uuid::nil()))
     }
 
@@ -307,7 +307,7 @@ impl Example {
                 client: self.client(),
                 network: intent.network,
                 destination: intent.destination.clone(),
-                initiator: self.maker(),
+                initiator: self.initiator(),
                 asset: self.asset.without_item(),
                 amount,
                 value: self.value_at_price(amount, decimals)?,

@@ -23,7 +23,7 @@ const OLD: WalletId = WalletId(Uuid::from_u128(1));
 const NEW: WalletId = WalletId(Uuid::from_u128(2));
 const KEY: KeyId = KeyId(Uuid::from_u128(3));
 const SWEEP: TransferId = TransferId(Uuid::from_u128(4));
-const MAKER: PersonId = PersonId(Uuid::from_u128(5));
+const INITIATOR: PersonId = PersonId(Uuid::from_u128(5));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(6));
 
 fn put(state: &mut State, stream: Stream, event: impl Into<Event>) {
@@ -37,7 +37,7 @@ fn wallets(second: Tier) -> State {
     let participants = vec![SignerId(Uuid::from_u128(7))];
     let plan = CeremonyPlan { key: KEY, protocol, threshold: 1, participants };
     let cosigners = Vec::new();
-    let requested = CeremonyRequested { plan, cosigners, proposal: PROPOSAL, maker: MAKER };
+    let requested = CeremonyRequested { plan, cosigners, proposal: PROPOSAL, initiator: INITIATOR };
     let activated = Activated { public_key: Bytes::default(), public_package: Bytes::default() };
     let made: [KeyEvent; 3] = [requested.into(), CeremonyApproved {}.into(), activated.into()];
     for event in made {
@@ -69,7 +69,7 @@ fn rotated(balance: u128) -> State {
         max_fee: Amount::new(1_000),
         fee_total: Amount::new(1_500),
     };
-    let approved = RotationApproved { rotation, proposal: PROPOSAL, maker: MAKER };
+    let approved = RotationApproved { rotation, proposal: PROPOSAL, initiator: INITIATOR };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(approved));
     receive(&mut state, OLD, AddressPath::OWN, balance);
     state

@@ -71,18 +71,18 @@ pub async fn check_payment(
     }
 }
 
-/// Returns the max fee for a payment whose maker names none: three times the estimate, or without one all that the policy
+/// Returns the max fee for a payment whose initiator names none: three times the estimate, or without one all that the policy
 /// allows. It is lowered to what the account and the wallet have. The intent's own max fee is ignored.
 pub async fn default_max_fee(
     bus: &Bus,
     nodes: &ChainNodes,
     intent: &Intent,
-    maker: PersonId,
+    initiator: PersonId,
 ) -> Amount {
     // The request is refused with this max fee too, and its refusal says what is really wrong.
     let smallest = Amount::new(1);
     let now = bus.now();
-    let Some(mut transfer) = bus.read(|state| with_highest_max_fee(state, intent, maker, now))
+    let Some(mut transfer) = bus.read(|state| with_highest_max_fee(state, intent, initiator, now))
     else {
         return smallest;
     };
@@ -122,12 +122,12 @@ pub async fn default_max_fee(
 fn with_highest_max_fee(
     state: &State,
     intent: &Intent,
-    maker: PersonId,
+    initiator: PersonId,
     now: Timestamp,
 ) -> Option<TransferRequest> {
     let policy = &state.governance.in_force().ok()?.policy;
     let client = state.accounts.get(&intent.account)?.active().ok()?.client;
-    let decision = judge(state, policy, intent, (maker, client, now, None)).ok()?;
+    let decision = judge(state, policy, intent, (initiator, client, now, None)).ok()?;
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
@@ -142,7 +142,7 @@ fn with_highest_max_fee(
     }
     let requested = Requested {
         intent: Intent { max_fee, ..intent.clone() },
-        maker,
+        initiator,
         proposal: None,
         client,
         refills: None,

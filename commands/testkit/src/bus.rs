@@ -21,11 +21,11 @@ use strongroom_domain_testkit::{
     builders,
     commands::txid,
     genesis::{genesis_command, governance_for},
-    names::{ANN, BEN, CAT, DAN, MAKER, OLA},
+    names::{ANN, BEN, CAT, DAN, INITIATOR, OLA},
 };
 use uuid::Uuid;
 
-/// Test steps on a [`Bus`]. [`MAKER`] initiates everything, and [`ANN`] and [`BEN`] approve. Except for
+/// Test steps on a [`Bus`]. [`INITIATOR`] initiates everything, and [`ANN`] and [`BEN`] approve. Except for
 /// [`Self::try_run`], a step panics if one of its commands fails.
 #[expect(async_fn_in_trait, reason = "no caller is generic over this trait")]
 pub trait BusExt {
@@ -54,7 +54,7 @@ pub trait BusExt {
         let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
         governance.people.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
         // The quorum needs both approvers, so neither may be an initiator.
-        for user in governance.people.iter_mut().filter(|user| user.id != MAKER) {
+        for user in governance.people.iter_mut().filter(|user| user.id != INITIATOR) {
             user.roles.remove(&Role::Initiator);
         }
         self.run(genesis_command(governance)).await;
@@ -85,8 +85,8 @@ pub trait BusExt {
     async fn propose_and_approve(&self, subject: Subject) -> ProposalId {
         let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(Uuid::now_v7()));
         let expires_at = self.bus().now().plus_seconds(3_600);
-        let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
-        self.bus().execute(Request::new(command, Actor::Person(MAKER))).await.unwrap();
+        let command = Command::Propose { proposal, subject, initiator: INITIATOR, expires_at };
+        self.bus().execute(Request::new(command, Actor::Person(INITIATOR))).await.unwrap();
         self.approve(proposal).await;
         proposal
     }
@@ -114,7 +114,14 @@ pub trait BusExt {
         let threshold = u16::try_from(participants.len() - spare).unwrap();
         let plan = CeremonyPlan { key, protocol, threshold, participants };
         let cosigners = Vec::new();
-        self.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at }).await;
+        self.run(Command::RequestKey {
+            proposal,
+            plan,
+            cosigners,
+            initiator: INITIATOR,
+            expires_at,
+        })
+        .await;
         (key, proposal)
     }
 
@@ -141,7 +148,7 @@ pub trait BusExt {
     /// Creates a wallet, and an account with a deposit address in it.
     async fn create_wallet(&self, network: Network, key: KeyId, tier: Tier) -> TestWallet {
         let id = WalletId(Uuid::now_v7());
-        self.run(Command::CreateWallet { wallet: id, network, key, tier, person: MAKER }).await;
+        self.run(Command::CreateWallet { wallet: id, network, key, tier, person: INITIATOR }).await;
         let account = self.open_account(network).await;
         let address = self.next_address(id, Some(account)).await;
         TestWallet { id, network, account, address }
@@ -170,7 +177,7 @@ pub trait BusExt {
         let account = AccountId(Uuid::now_v7());
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        self.run(Command::OpenAccount { account, client, asset, person: MAKER }).await;
+        self.run(Command::OpenAccount { account, client, asset, person: INITIATOR }).await;
         account
     }
 
@@ -221,7 +228,8 @@ pub trait BusExt {
     /// Requests a withdrawal without approving it.
     async fn request_withdrawal(&self, intent: Intent, expires_at: Timestamp) -> ProposalId {
         let proposal = ProposalId(Uuid::now_v7());
-        self.run(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).await;
+        self.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
+            .await;
         proposal
     }
 

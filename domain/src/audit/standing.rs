@@ -262,8 +262,8 @@ fn check_approval(
     if *intent != request.approved() {
         return ErrorCode::SignerQuorum.refuse("the quorum approved another transfer");
     }
-    if Some(answers.opened.maker) != request.maker {
-        let reason = "the quorum was asked by somebody else than the maker of the transfer";
+    if Some(answers.opened.initiator) != request.initiator {
+        let reason = "the quorum was asked by somebody else than the initiator of the transfer";
         return ErrorCode::SignerQuorum.refuse(reason);
     }
     decision::check_cleared(state, request, now)?;
@@ -351,14 +351,14 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Counts people other than the maker who have approved, are still approvers, and still have the
+/// Counts people other than the initiator who have approved, are still approvers, and still have the
 /// key that they signed with. Their signatures were verified when their answers were read, and one
 /// over several proposals once for all of them.
 fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
-    let maker = answers.opened.maker;
+    let initiator = answers.opened.initiator;
     let counts = |approval: &&Approved| {
-        approval.approver != maker && governance.counts(approval.approver, &approval.key)
+        approval.approver != initiator && governance.counts(approval.approver, &approval.key)
     };
     let counted: BTreeSet<_> =
         answers.approvals.values().filter(counts).map(|approval| approval.approver).collect();

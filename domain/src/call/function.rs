@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 /// The longest function. This also limits how deep tuples can be nested.
 const MAX_CHARACTERS: usize = 500;
-/// The longest name of a value that the maker chooses.
+/// The longest name of a value that the initiator chooses.
 const MAX_NAME_CHARACTERS: usize = 20;
 
 /// A contract's function, and what is sent for each of its arguments.
@@ -54,7 +54,7 @@ pub enum ValueSlot {
     Amount {
         symbol: Option<String>,
     },
-    /// `{least in weth}`, `{whom}`: the maker chooses it. With a symbol, people read it as an amount of that asset.
+    /// `{least in weth}`, `{whom}`: the initiator chooses it. With a symbol, people read it as an amount of that asset.
     Chosen {
         name: String,
         symbol: Option<String>,

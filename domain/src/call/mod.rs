@@ -34,12 +34,12 @@ const FORBIDDEN_NAMES: [&str; 4] = ["allow", "send", "push", "move"];
 pub struct Call {
     /// The function, as the allowlist has it.
     pub function: Function,
-    /// The values that the maker has chosen, by name. Amounts are in base units.
+    /// The values that the initiator has chosen, by name. Amounts are in base units.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, String>,
 }
 
-/// A value of a function that the maker of a call chooses.
+/// A value of a function that the initiator of a call chooses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CallParameter<'a> {
     pub name: &'a str,
@@ -91,7 +91,7 @@ impl Function {
         }
     }
 
-    /// Returns the values that the maker chooses, in the order of the text.
+    /// Returns the values that the initiator chooses, in the order of the text.
     pub fn parameters(&self, network: Network) -> Vec<CallParameter<'_>> {
         let mut parameters = Vec::new();
         for (value_type, slot) in self.slots() {
@@ -114,7 +114,7 @@ impl Function {
         CallInputAsset::OptionalCoins
     }
 
-    /// Returns whether the maker chooses an address. The contract could pass money on to it, although neither the
+    /// Returns whether the initiator chooses an address. The contract could pass money on to it, although neither the
     /// allowlist nor compliance has seen it.
     pub fn has_chosen_address(&self) -> bool {
         self.slots()
@@ -216,7 +216,7 @@ impl Call {
             }
         } else if self.function.has_chosen_address() {
             return refuse(format!(
-                "`{name}` has an address that the maker chooses, so its amount must be 0"
+                "`{name}` has an address that the initiator chooses, so its amount must be 0"
             ));
         }
         for (value_type, slot) in self.function.slots() {

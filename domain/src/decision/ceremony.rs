@@ -19,20 +19,20 @@ use crate::{
 pub(super) fn request(
     state: &State,
     request: KeyRequest,
-    maker: PersonId,
+    initiator: PersonId,
     expires_at: Timestamp,
     now: Timestamp,
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let plan = request.plan.clone();
-    let new_proposal = NewProposal { id: request.proposal, maker, expires_at };
+    let new_proposal = NewProposal { id: request.proposal, initiator, expires_at };
     let cosigners = request.cosigners.clone();
     signers::check_enrolled(state, &plan.participants)?;
     check_trusted(state, &plan.participants)?;
     check_programs(state, &plan.participants)?;
     tiers::check_participants(governance, plan.protocol, &plan.participants)?;
     tiers::check_witnesses(governance, &plan, cosigners.len())?;
-    let requested = state.decide_key(plan.key, key::Command::Request { request, maker })?;
+    let requested = state.decide_key(plan.key, key::Command::Request { request, initiator })?;
     check_derived_keys(state, &plan)?;
     // The quorum approves the cosigners' keys too, so its approval holds for no others.
     let subject = Subject::from(KeyCeremony { plan, cosigners });

@@ -384,8 +384,8 @@ pub fn clearance_status(
 pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let (Transfer::Checking(_), Some(at), Some(maker), Some(proposal), Some(expires_at)) =
-        (transfer, request.at, request.maker, request.proposal, request.cleared_until)
+    let (Transfer::Checking(_), Some(at), Some(initiator), Some(proposal), Some(expires_at)) =
+        (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
     else {
         return transfer.not_now();
     };
@@ -396,7 +396,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     let quorums = decided.allowed()?.clone();
     let subject = request::transfer_subject(state, request, &decided, at)?;
     let events = state.decide_transfer(id, transfer::Command::Clear)?;
-    let new_proposal = NewProposal { id: proposal, maker, expires_at };
+    let new_proposal = NewProposal { id: proposal, initiator, expires_at };
     Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?))
 }
 
@@ -438,13 +438,13 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
 }
 
 /// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
-/// because its max fee is too low. While people are asked, its maker cancels the proposal instead.
+/// because its max fee is too low. While people are asked, its initiator cancels the proposal instead.
 pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
         return transfer.not_now();
     }
-    payment::end(state, id, transfer::Command::Cancel { person }, "its maker took it back")
+    payment::end(state, id, transfer::Command::Cancel { person }, "its initiator took it back")
 }
 
 /// Checks that compliance officers can be asked to clear this.
@@ -493,10 +493,10 @@ pub(crate) fn quorums(
         }
     }
     if let ScreeningSubject::Transfer(id) = about
-        && let Some(maker) = state.transfer(*id).request().and_then(|request| request.maker)
+        && let Some(initiator) = state.transfer(*id).request().and_then(|request| request.initiator)
     {
         for part in &mut quorums.0 {
-            part.group.remove(&maker);
+            part.group.remove(&initiator);
         }
     }
     Ok(quorums)

@@ -110,11 +110,11 @@ pub(super) fn request(
     change: KeyChange,
     now: Timestamp,
 ) -> DecisionResult {
-    let NewProposal { id, maker, .. } = new_proposal;
+    let NewProposal { id, initiator, .. } = new_proposal;
     let key_id = change.key;
     check_change(state, &change)?;
     let subject = Subject::from(change.clone());
-    let requested = ChangeCommand::Request { change, proposal: id, maker };
+    let requested = ChangeCommand::Request { change, proposal: id, initiator };
     let requested = state.decide_key(key_id, Command::Change(requested))?;
     let quorums = subject.quorums(state)?;
     Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))

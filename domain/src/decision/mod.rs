@@ -125,8 +125,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RollBackLog(certificate) => {
             state.decide_governance(governance::Command::RollBack { certificate, head: state.head })
         }
-        C::Propose { proposal, subject, maker, expires_at } => {
-            let new_proposal = NewProposal { id: proposal, maker, expires_at };
+        C::Propose { proposal, subject, initiator, expires_at } => {
+            let new_proposal = NewProposal { id: proposal, initiator, expires_at };
             proposal::propose(state, new_proposal, subject, now)
         }
         C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
@@ -137,9 +137,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
                 policy,
             }))
         }
-        C::RequestKey { proposal, plan, cosigners, maker, expires_at } => {
+        C::RequestKey { proposal, plan, cosigners, initiator, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };
-            ceremony::request(state, request, maker, expires_at, now)
+            ceremony::request(state, request, initiator, expires_at, now)
         }
         C::PublishRound { key, published } => ceremony::publish_round(state, key, published),
         C::ProveKey { key, proven } => state.decide_key(key, key::Command::Prove(proven)),
@@ -159,12 +159,13 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             wallets::create_wallet(state, wallet, Created { network, key, tier }, person)
         }
         C::DeriveAddress { wallet, derived } => wallets::derive_address(state, wallet, derived),
-        C::RequestTransfer { intent, proposal, maker, expires_at } => {
-            let new_proposal = NewProposal { id: proposal, maker, expires_at };
+        C::RequestTransfer { intent, proposal, initiator, expires_at } => {
+            let new_proposal = NewProposal { id: proposal, initiator, expires_at };
             request::request(state, &intent, new_proposal, now)
         }
         C::RequestRefill { intent, to, proposal, expires_at } => {
-            let new_proposal = NewProposal { id: proposal, maker: PersonId::SERVER, expires_at };
+            let new_proposal =
+                NewProposal { id: proposal, initiator: PersonId::SERVER, expires_at };
             max_balance::refill(state, &intent, to, new_proposal, now)
         }
         C::AnswerProposal { proposal, answer, approver, key, evidence } => {
@@ -182,9 +183,12 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::QuarantineKey { key, quarantined } => {
             state.decide_key(key, key::Command::Quarantine(quarantined))
         }
-        C::RequestKeyChange { proposal, change, maker, expires_at } => {
-            key_change::request(state, NewProposal { id: proposal, maker, expires_at }, change, now)
-        }
+        C::RequestKeyChange { proposal, change, initiator, expires_at } => key_change::request(
+            state,
+            NewProposal { id: proposal, initiator, expires_at },
+            change,
+            now,
+        ),
         C::ConfirmEpoch { key, confirmed } => key_change::confirm(state, key, confirmed),
         C::RetryKeyChange { key, helpers, reason } => {
             key_change::retry(state, key, helpers, reason)

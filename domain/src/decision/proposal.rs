@@ -23,7 +23,7 @@ const MAX_OPEN_POLICIES: usize = 10;
 #[derive(Clone, Copy)]
 pub(super) struct NewProposal {
     pub(super) id: ProposalId,
-    pub(super) maker: PersonId,
+    pub(super) initiator: PersonId,
     pub(super) expires_at: Timestamp,
 }
 
@@ -34,15 +34,15 @@ pub(super) fn open(
     quorums: Quorums,
     now: Timestamp,
 ) -> DecisionResult {
-    let NewProposal { id, maker, expires_at } = new_proposal;
+    let NewProposal { id, initiator, expires_at } = new_proposal;
     let governance = state.governance.in_force()?;
-    governance.may_ask(maker, &subject)?;
-    check_open_count(state, maker, &subject)?;
+    governance.may_ask(initiator, &subject)?;
+    check_open_count(state, initiator, &subject)?;
     let delay_s = subject.question().delay_s(governance);
     let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
     let opened =
-        Opened { subject, maker, policy_version, last_label, quorums, delay_s, expires_at };
+        Opened { subject, initiator, policy_version, last_label, quorums, delay_s, expires_at };
     let lifetime_s = if let Subject::Transfer(transfer) = &opened.subject {
         state.transfer_lifetime_s(transfer.intent.wallet)?
     } else {
@@ -52,14 +52,14 @@ pub(super) fn open(
 }
 
 /// Refuses another proposal of a person with too many open ones. Clients' transfers have a limit of their own.
-fn check_open_count(state: &State, maker: PersonId, subject: &Subject) -> Result<(), Refusal> {
+fn check_open_count(state: &State, initiator: PersonId, subject: &Subject) -> Result<(), Refusal> {
     if matches!(subject, Subject::Transfer(_)) {
         return Ok(());
     }
-    let ids = (maker, ProposalId(Uuid::nil()))..=(maker, ProposalId(Uuid::max()));
+    let ids = (initiator, ProposalId(Uuid::nil()))..=(initiator, ProposalId(Uuid::max()));
     let open_proposals = state.open_proposals.range(ids);
     let refuse = |most: usize, what: &str| {
-        let reason = format!("{maker} has {most} open proposals{what}: cancel some first");
+        let reason = format!("{initiator} has {most} open proposals{what}: cancel some first");
         ErrorCode::CountLimit.refuse(reason)
     };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
@@ -88,9 +88,9 @@ pub(super) fn propose(
         let reason = "transfers, keys and changes of keys have requests of their own";
         return ErrorCode::ProposalKind.refuse(reason);
     }
-    let NewProposal { id, maker, .. } = new_proposal;
+    let NewProposal { id, initiator, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
-    subject.question().check(state, &ApprovedProposal { id, maker, quorums: &quorums, now })?;
+    subject.question().check(state, &ApprovedProposal { id, initiator, quorums: &quorums, now })?;
     open(state, new_proposal, subject, quorums, now)
 }
 
@@ -101,8 +101,8 @@ pub(super) fn answer(
     now: Timestamp,
 ) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
-    // This is checked before the signature, so that makers get this reason whatever they signed with.
-    if signed.approver == answers.opened.maker {
+    // This is checked before the signature, so that initiators get this reason whatever they signed with.
+    if signed.approver == answers.opened.initiator {
         return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
     }
     let governance = state.governance.in_force()?;
@@ -124,7 +124,7 @@ pub(super) fn record_answer(
     let approvers = approvers(state, answers)?;
     let events = state
         .decide_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;
-    let Opened { subject, maker, quorums, .. } = &answers.opened;
+    let Opened { subject, initiator, quorums, .. } = &answers.opened;
     let question = subject.question();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
         return Ok(events.and(question.on_abort(state, Command::Reject, "its quorum said no")?));
@@ -132,7 +132,7 @@ pub(super) fn record_answer(
     if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
         return Ok(events);
     }
-    let approved = ApprovedProposal { id, maker: *maker, quorums, now };
+    let approved = ApprovedProposal { id, initiator: *initiator, quorums, now };
     let events = events.and(question.execute(state, &approved)?);
     Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
 }
@@ -251,7 +251,7 @@ pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Decisio
     let events = state.decide_proposal(id, proposal::Command::Cancel { person })?;
     let question = answers.opened.subject.question();
     let cancel = Command::Cancel { person };
-    Ok(events.and(question.on_abort(state, cancel, "its maker took it back")?))
+    Ok(events.and(question.on_abort(state, cancel, "its initiator took it back")?))
 }
 
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {

@@ -29,7 +29,7 @@ pub(super) fn request(
     new_proposal: NewProposal,
     now: Timestamp,
 ) -> DecisionResult {
-    state.governance.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
+    state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
     clearance::check_listed(state, &intent.destination)?;
     let claim = state.active_account(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
@@ -62,7 +62,7 @@ pub(super) fn record_request(
     new_proposal: NewProposal,
     now: Timestamp,
 ) -> DecisionResult {
-    let NewProposal { id: proposal, maker, expires_at } = new_proposal;
+    let NewProposal { id: proposal, initiator, expires_at } = new_proposal;
     let governance = state.governance.in_force()?;
     let client = state.active_account(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
@@ -82,7 +82,7 @@ pub(super) fn record_request(
     }
     // Something must arrive even if the network takes the highest fee.
     intent.amount_after_fee(intent.max_fee)?;
-    let judged = JudgedRequest { intent, refills, maker, client, at: now, priced: None };
+    let judged = JudgedRequest { intent, refills, initiator, client, at: now, priced: None };
     let decided = evaluate(state, &governance.policy, &judged, None)?;
     let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();
     if needs_clearance {
@@ -91,7 +91,7 @@ pub(super) fn record_request(
     }
     let requested = Requested {
         intent: intent.clone(),
-        maker,
+        initiator,
         proposal: None,
         client,
         refills,
@@ -252,8 +252,8 @@ pub fn judge(
     intent: &Intent,
     requested: (PersonId, ClientId, Timestamp, Option<&Valuation>),
 ) -> Result<PolicyDecision, Refusal> {
-    let (maker, client, at, priced) = requested;
-    let judged = JudgedRequest { intent, refills: None, maker, client, at, priced };
+    let (initiator, client, at, priced) = requested;
+    let judged = JudgedRequest { intent, refills: None, initiator, client, at, priced };
     evaluate(state, policy, &judged, None)
 }
 
@@ -262,7 +262,7 @@ struct JudgedRequest<'a> {
     intent: &'a Intent,
     /// The wallet of ours that gets it, if the server asks for a refill.
     refills: Option<WalletId>,
-    maker: PersonId,
+    initiator: PersonId,
     client: ClientId,
     at: Timestamp,
     /// The price of an earlier evaluation. Without it, the newest price counts.
@@ -275,7 +275,7 @@ fn evaluate(
     judged: &JudgedRequest<'_>,
     late: Option<&LateRequests>,
 ) -> Result<PolicyDecision, Refusal> {
-    let JudgedRequest { intent, refills, maker, client, at, priced } = *judged;
+    let JudgedRequest { intent, refills, initiator, client, at, priced } = *judged;
     let governance = state.governance.in_force()?;
     let wallet_tier = state.active_wallet(intent.wallet)?.tier;
     let groups = governance.groups();
@@ -289,7 +289,7 @@ fn evaluate(
     };
     let class = policy.class(&state.clients, client);
     let case =
-        PolicyInput { intent, maker, client, class, wallet_tier, at, priced, refills, facts };
+        PolicyInput { intent, initiator, client, class, wallet_tier, at, priced, refills, facts };
     Ok(policy.evaluate(&case))
 }
 
@@ -298,11 +298,12 @@ fn judged_again<'a>(
     intent: &'a Intent,
     request: &'a TransferRequest,
 ) -> Result<JudgedRequest<'a>, Refusal> {
-    let (Some(maker), Some(client), Some(at)) = (request.maker, request.client, request.at) else {
+    let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
+    else {
         return ErrorCode::InternalMove.refuse("the policy has no rules for internal moves");
     };
     let refills = refilled_wallet(request);
-    Ok(JudgedRequest { intent, refills, maker, client, at, priced: request.priced.as_ref() })
+    Ok(JudgedRequest { intent, refills, initiator, client, at, priced: request.priced.as_ref() })
 }
 
 /// Evaluates the policy in force for a transfer that was requested before, at the time and price of

@@ -101,8 +101,12 @@ fn approve_one(
     if let Subject::BookTransfer(book_transfer) = &answers.opened.subject
         && events.any(|event| matches!(event, Event::Account(_)))
     {
-        let Opened { maker, quorums, .. } = &answers.opened;
-        booked.add(state, &ApprovedProposal { id, maker: *maker, quorums, now }, book_transfer)?;
+        let Opened { initiator, quorums, .. } = &answers.opened;
+        booked.add(
+            state,
+            &ApprovedProposal { id, initiator: *initiator, quorums, now },
+            book_transfer,
+        )?;
     }
     Ok(events)
 }
@@ -111,9 +115,11 @@ fn approve_one(
 pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timestamp) -> Refusal {
     let check = || {
         can_answer(state, id, person, now)?;
-        let Opened { subject, maker, quorums, .. } =
+        let Opened { subject, initiator, quorums, .. } =
             &state.proposal(id).answers_unless_closed()?.opened;
-        subject.question().check(state, &ApprovedProposal { id, maker: *maker, quorums, now })
+        subject
+            .question()
+            .check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })
     };
     check().err().unwrap_or_else(|| {
         let reason = "it didn't fit the balances before the list, but does now: approve it again";

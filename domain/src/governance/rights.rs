@@ -73,7 +73,7 @@ impl ActiveGovernance {
         if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
             return Ok(());
         }
-        self.may(id, subject.makers())
+        self.may(id, subject.initiator_roles())
     }
 
     fn adds_passkey_of_officer(&self, subject: &Subject) -> bool {
@@ -85,7 +85,7 @@ impl ActiveGovernance {
     }
 
     /// Checks that everyone's roles are compatible, that each key is valid and belongs to one
-    /// person, and that every quorum can be met, even if its maker belongs to the group.
+    /// person, and that every quorum can be met, even if its initiator belongs to the group.
     pub fn check(&self) -> Result<(), Refusal> {
         for person in self.people.values() {
             person.check()?;
@@ -219,11 +219,12 @@ impl ActiveGovernance {
                 Refusal::new(ErrorCode::QuorumUnmeetable, format!("{what}: {}", refusal.reason))
             })?;
         }
-        let can_be_maker =
-            |id: &PersonId| Subject::KINDS.iter().any(|kind| self.may(*id, kind.makers).is_ok());
-        for maker in quorums.people().into_iter().filter(can_be_maker) {
-            if !quorums.still_possible_without(&[maker].into()) {
-                let reason = format!("{what}: if {maker} asks, too few others can approve");
+        let can_be_initiator = |id: &PersonId| {
+            Subject::KINDS.iter().any(|kind| self.may(*id, kind.initiator_roles).is_ok())
+        };
+        for initiator in quorums.people().into_iter().filter(can_be_initiator) {
+            if !quorums.still_possible_without(&[initiator].into()) {
+                let reason = format!("{what}: if {initiator} asks, too few others can approve");
                 return ErrorCode::QuorumUnmeetable.refuse(reason);
             }
         }

@@ -43,7 +43,7 @@ pub enum ChangeCommand {
     Request {
         change: KeyChange,
         proposal: ProposalId,
-        maker: PersonId,
+        initiator: PersonId,
     },
     Approve,
     /// Starts an approved change again.
@@ -171,13 +171,13 @@ impl ActiveKey {
 
     pub(super) fn decide_change(&self, command: ChangeCommand) -> Result<Vec<KeyEvent>, Refusal> {
         match command {
-            ChangeCommand::Request { change, proposal, maker } => {
+            ChangeCommand::Request { change, proposal, initiator } => {
                 if self.change.is_some() {
                     return ErrorCode::KeyState.refuse("another change of the key is under way");
                 }
                 change.holders_after(self)?;
                 let epoch = self.next_epoch()?;
-                Ok(vec![ChangeRequested { change, epoch, proposal, maker }.into()])
+                Ok(vec![ChangeRequested { change, epoch, proposal, initiator }.into()])
             }
             ChangeCommand::Approve => {
                 let change = self.current_change()?;

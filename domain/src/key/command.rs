@@ -11,7 +11,7 @@ pub enum Command {
     /// Asks a quorum for a new key.
     Request {
         request: KeyRequest,
-        maker: PersonId,
+        initiator: PersonId,
     },
     Approve,
     /// Records a participant's broadcast.

@@ -16,7 +16,7 @@ events! {
         /// For a multisig key: the cosigners besides the plan's participants.
         pub cosigners: Vec<Cosigner>,
         pub proposal: ProposalId,
-        pub maker: PersonId,
+        pub initiator: PersonId,
     }
 
     /// The quorum agreed, so signers may begin.
@@ -104,7 +104,7 @@ events! {
         /// The epoch of the new shares. Each try has its own number.
         pub epoch: u32,
         pub proposal: ProposalId,
-        pub maker: PersonId,
+        pub initiator: PersonId,
     }
 
     /// The quorum agreed, so signers may begin.

@@ -92,10 +92,10 @@ impl Ceremony {
     /// hold a copy.
     fn check_turn(&self, signer: SignerId) -> Result<(), Refusal> {
         match (self.plan.protocol.scheme(), self.plan.participants.first()) {
-            (KeyScheme::SingleKey, Some(maker))
-                if *maker != signer && !self.confirmed.contains_key(maker) =>
+            (KeyScheme::SingleKey, Some(creator))
+                if *creator != signer && !self.confirmed.contains_key(creator) =>
             {
-                let reason = format!("signer {maker} makes the key, and must confirm it first");
+                let reason = format!("signer {creator} makes the key, and must confirm it first");
                 ErrorCode::CeremonyDisagreement.refuse(reason)
             }
             (KeyScheme::SingleKey | KeyScheme::Threshold | KeyScheme::Multisig, _) => Ok(()),

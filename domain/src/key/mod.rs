@@ -177,10 +177,10 @@ impl Aggregate for Key {
 
     fn decide(&self, command: Command) -> Result<Vec<KeyEvent>, Refusal> {
         match (self, command) {
-            (Self::Unknown, Command::Request { request, maker }) => {
+            (Self::Unknown, Command::Request { request, initiator }) => {
                 request.plan.check(&request.cosigners)?;
                 let KeyRequest { plan, cosigners, proposal } = request;
-                Ok(vec![CeremonyRequested { plan, cosigners, proposal, maker }.into()])
+                Ok(vec![CeremonyRequested { plan, cosigners, proposal, initiator }.into()])
             }
             (_, Command::Request { .. }) => {
                 ErrorCode::IdTaken.refuse("there is a key with this id already")
@@ -239,7 +239,8 @@ impl Aggregate for Key {
 
         *self = match (std::mem::take(self), event) {
             (Self::Unknown, E::CeremonyRequested(requested)) => {
-                let CeremonyRequested { plan, cosigners, proposal, maker: _ } = requested.clone();
+                let CeremonyRequested { plan, cosigners, proposal, initiator: _ } =
+                    requested.clone();
                 Self::Requested(KeyRequest { plan, cosigners, proposal })
             }
             (Self::Requested(KeyRequest { plan, cosigners, proposal }), E::CeremonyApproved(_)) => {

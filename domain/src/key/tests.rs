@@ -20,8 +20,8 @@ fn plan() -> CeremonyPlan {
 
 fn requested() -> KeyEvent {
     let proposal = ProposalId(Uuid::from_u128(8));
-    let maker = PersonId(Uuid::from_u128(7));
-    CeremonyRequested { plan: plan(), cosigners: Vec::new(), proposal, maker }.into()
+    let initiator = PersonId(Uuid::from_u128(7));
+    CeremonyRequested { plan: plan(), cosigners: Vec::new(), proposal, initiator }.into()
 }
 
 fn approved() -> KeyEvent {
@@ -63,7 +63,7 @@ fn a_key_is_requested_once_with_a_plan_that_can_work() {
     let proposal = ProposalId(Uuid::from_u128(8));
     let request = |plan| KeyRequest { plan, cosigners: Vec::new(), proposal };
     let ask =
-        |plan| Command::Request { request: request(plan), maker: PersonId(Uuid::from_u128(7)) };
+        |plan| Command::Request { request: request(plan), initiator: PersonId(Uuid::from_u128(7)) };
     given::<Key>([]).when(ask(plan())).then([requested()]);
     given::<Key>([requested()]).when(ask(plan())).then_refused(ErrorCode::IdTaken);
     given::<Key>([])
@@ -198,7 +198,7 @@ fn the_first_participant_confirms_a_whole_key_before_the_others() {
         plan: pool,
         cosigners: Vec::new(),
         proposal,
-        maker: PersonId(Uuid::from_u128(7)),
+        initiator: PersonId(Uuid::from_u128(7)),
     };
     let history = [request.into(), approved()];
     let confirm = |n| Command::Confirm(confirmed(n, 2));
@@ -215,10 +215,11 @@ fn holders_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
     let key_of = |protocol| {
         let plan = CeremonyPlan { protocol, participants: (1..=4).map(signer).collect(), ..plan() };
         let proposal = ProposalId(Uuid::from_u128(8));
-        let maker = PersonId(Uuid::from_u128(7));
+        let initiator = PersonId(Uuid::from_u128(7));
         let mut key = Key::default();
         let confirmations = [1, 2, 3, 4].map(|n| confirmed(n, 2).into());
-        let requested = CeremonyRequested { plan, cosigners: Vec::new(), proposal, maker }.into();
+        let requested =
+            CeremonyRequested { plan, cosigners: Vec::new(), proposal, initiator }.into();
         for event in [requested, approved()].into_iter().chain(confirmations).chain([activated()]) {
             key.evolve(&event, Timestamp::EPOCH).unwrap();
         }

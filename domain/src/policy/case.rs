@@ -18,7 +18,7 @@ pub type AllowlistDates = BTreeMap<Network, BTreeMap<Address, Timestamp>>;
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyInput<'a> {
     pub intent: &'a Intent,
-    pub maker: PersonId,
+    pub initiator: PersonId,
     pub client: ClientId,
     /// `None` if the policy has no classes of clients.
     pub class: Option<&'a Label>,

@@ -12,7 +12,7 @@ events! {
     pub struct Opened = "proposal.opened" {
         pub subject: Subject,
         /// The person who asks. They can't answer the proposal.
-        pub maker: PersonId,
+        pub initiator: PersonId,
         /// The version of the policy that was in force when the proposal was opened.
         pub policy_version: u32,
         /// The number of the last change of a label before the proposal was opened. The statement shows the labels as they
@@ -68,7 +68,7 @@ events! {
 
     pub struct Expired = "proposal.expired" {}
 
-    /// Its maker withdrew it.
+    /// Its initiator withdrew it.
     pub struct Cancelled = "proposal.cancelled" {}
 
     /// What was approved has happened, so its approvals are used up.

@@ -159,7 +159,7 @@ impl Answers {
     fn can_be_approved_without(&self, absent: &BTreeSet<PersonId>, approvers: &Approvers) -> bool {
         let can_approve = |person: &PersonId| {
             let declined = self.declined.contains_key(person) && !approvers.lapsed.contains(person);
-            *person != self.opened.maker && !absent.contains(person) && !declined
+            *person != self.opened.initiator && !absent.contains(person) && !declined
         };
         let possible = approvers.able.iter().copied().filter(can_approve).collect();
         self.is_met_by(&possible, approvers)
@@ -189,7 +189,7 @@ impl Answers {
             let reason = format!("it expired at {}", self.opened.expires_at);
             return ErrorCode::ProposalExpiry.refuse(reason);
         }
-        if approver == self.opened.maker {
+        if approver == self.opened.initiator {
             return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
         }
         if !self.opened.quorums.people().contains(&approver) {
@@ -252,8 +252,9 @@ pub(crate) fn check_expiry(
 fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalEvent>, Refusal> {
     opened.quorums.check()?;
     check_expiry(opened.expires_at, now, lifetime_s)?;
-    if !opened.quorums.still_possible_without(&[opened.maker].into()) {
-        let reason = "without its maker the group can't reach the quorum: somebody else must ask";
+    if !opened.quorums.still_possible_without(&[opened.initiator].into()) {
+        let reason =
+            "without its initiator the group can't reach the quorum: somebody else must ask";
         return ErrorCode::MakerChecker.refuse(reason);
     }
     Ok(vec![opened.into()])
@@ -275,8 +276,10 @@ impl Aggregate for Proposal {
             (Self::Open(answers), Command::Answer { answer, approvers, now }) => {
                 answers.answer(answer, &approvers, now)
             }
-            (Self::Open(answers), Command::Cancel { person }) if person != answers.opened.maker => {
-                ErrorCode::NotTheMaker.refuse("only its maker can cancel a proposal")
+            (Self::Open(answers), Command::Cancel { person })
+                if person != answers.opened.initiator =>
+            {
+                ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a proposal")
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {

@@ -13,7 +13,7 @@ use crate::{
 use ed25519_dalek::{Signer as _, SigningKey};
 use uuid::Uuid;
 
-const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
 /// When the proposals are opened, in seconds since 1970. Any time would do.
 const OPENED_AT_S: u64 = 1_000_000;
 
@@ -34,7 +34,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
     };
     Opened {
         subject: KeyCeremony { plan, cosigners: Vec::new() }.into(),
-        maker: MAKER,
+        initiator: INITIATOR,
         policy_version: 1,
         last_label: None,
         quorums: Quorums(vec![Quorum {
@@ -194,7 +194,7 @@ fn a_proposal_is_rejected_once_too_few_can_approve_it() {
 }
 
 #[test]
-fn neither_the_maker_nor_a_stranger_can_answer() {
+fn neither_the_initiator_nor_a_stranger_can_answer() {
     let question = opened(2, &[1, 2, 3]);
     given::<Proposal>([question.clone().into()])
         .when(answer(&question, 1, Answer::Approve))
@@ -220,7 +220,7 @@ fn a_closed_proposal_stays_closed() {
         let over = [question.clone().into(), end];
         let commands = [
             answer(&question, 2, Answer::Approve),
-            Command::Cancel { person: MAKER },
+            Command::Cancel { person: INITIATOR },
             expire(200),
             Command::Fulfil,
             Command::Void { reason: String::new() },
@@ -233,15 +233,17 @@ fn a_closed_proposal_stays_closed() {
 }
 
 #[test]
-fn only_the_maker_can_cancel_and_only_before_the_quorum() {
+fn only_the_initiator_can_cancel_and_only_before_the_quorum() {
     let question = opened(2, &[2, 3]);
     let cancel = |person| Command::Cancel { person };
     given::<Proposal>([question.clone().into()])
         .when(cancel(person(2)))
-        .then_refused(ErrorCode::NotTheMaker);
-    given::<Proposal>([question.clone().into()]).when(cancel(MAKER)).then([Cancelled {}.into()]);
+        .then_refused(ErrorCode::NotTheInitiator);
+    given::<Proposal>([question.clone().into()])
+        .when(cancel(INITIATOR))
+        .then([Cancelled {}.into()]);
     given::<Proposal>([question.into(), reached(&[2, 3])])
-        .when(cancel(MAKER))
+        .when(cancel(INITIATOR))
         .then_refused(ErrorCode::ProposalNotOpen);
 }
 

@@ -16,7 +16,7 @@ const MAX_ENCLAVE_PROOF_BYTES: usize = 16 * 1024;
 pub struct SignerBuild {
     /// SHA-256 of the running executable.
     pub program: Digest,
-    /// Maker, model and firmware of its HSM, as PKCS#11 reports them.
+    /// Manufacturer, model and firmware of its HSM, as PKCS#11 reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<Label>,
 }

@@ -30,7 +30,7 @@ pub fn approval(
         .line("")
         .and(opened.subject.question().text(state, names))
         .line("")
-        .field("Asked by:", asked_by(opened.maker))
+        .field("Asked by:", asked_by(opened.initiator))
         .and(needed_quorums(&opened.quorums))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
         .field("Valid until:", opened.expires_at)

@@ -81,7 +81,7 @@ fn describe(state: &State, opened: &Opened) -> Message {
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
     let question = opened.subject.question().text(state, names);
     question
-        .field("Asked by:", asked_by(opened.maker))
+        .field("Asked by:", asked_by(opened.initiator))
         .field("Needs:", phrase!("{} approvers", Phrase::join(" and ", needs)))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
 }

@@ -41,7 +41,7 @@ impl BatchRole {
 impl From<&BatchFormed> for TransferRequest {
     fn from(formed: &BatchFormed) -> Self {
         let BatchFormed { intent, withdrawals } = formed.clone();
-        Self { batch_role: BatchRole::Batch(withdrawals), ..Self::without_maker(intent) }
+        Self { batch_role: BatchRole::Batch(withdrawals), ..Self::without_initiator(intent) }
     }
 }
 

@@ -14,7 +14,7 @@ events! {
     /// Somebody requested a transfer, and the policy was evaluated.
     pub struct Requested = "transfer.requested" {
         pub intent: Intent,
-        pub maker: PersonId,
+        pub initiator: PersonId,
         /// `None` if the policy refuses the transfer.
         pub proposal: Option<ProposalId>,
         pub client: ClientId,
@@ -191,7 +191,7 @@ events! {
 
     pub struct Rejected = "transfer.rejected" {}
 
-    /// The maker withdrew the transfer.
+    /// The initiator withdrew the transfer.
     pub struct Cancelled = "transfer.cancelled" {}
 
     /// The proposal expired, or too few people could still approve it.

@@ -42,7 +42,7 @@ impl InternalTransfer {
 impl From<&MoveRequested> for TransferRequest {
     fn from(requested: &MoveRequested) -> Self {
         let MoveRequested { intent, internal } = requested.clone();
-        Self { internal: Some(internal), ..Self::without_maker(intent) }
+        Self { internal: Some(internal), ..Self::without_initiator(intent) }
     }
 }
 

@@ -64,7 +64,7 @@ pub enum ClosedTransfer {
     Refused,
     /// Its quorum rejected it.
     Rejected,
-    /// Its maker withdrew it.
+    /// Its initiator withdrew it.
     Cancelled,
     /// Its proposal expired.
     Expired,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct TransferRequest {
     pub intent: Intent,
     /// `None` for an internal move that nobody approves.
-    pub maker: Option<PersonId>,
+    pub initiator: Option<PersonId>,
     pub proposal: Option<ProposalId>,
     /// When it was requested, by the server's clock. `None` for an internal move that nobody
     /// approves, for which no policy rules are evaluated.
@@ -39,9 +39,9 @@ pub struct TransferRequest {
 
 impl TransferRequest {
     /// Returns a transfer that the server begins by itself, and that nobody approves.
-    pub(super) const fn without_maker(intent: Intent) -> Self {
+    pub(super) const fn without_initiator(intent: Intent) -> Self {
         Self {
-            maker: None,
+            initiator: None,
             proposal: None,
             at: None,
             client: None,
@@ -60,7 +60,7 @@ impl TransferRequest {
     pub fn requested(requested: &Requested, time: Timestamp) -> Self {
         Self {
             intent: requested.intent.clone(),
-            maker: Some(requested.maker),
+            initiator: Some(requested.initiator),
             proposal: requested.proposal,
             at: Some(time),
             client: Some(requested.client),
@@ -84,12 +84,12 @@ impl TransferRequest {
         self.approved_at.map(|at| at.plus_seconds(self.delay_s))
     }
 
-    /// Only the maker can cancel a transfer.
+    /// Only the initiator can cancel a transfer.
     pub(super) fn cancel(&self, person: PersonId) -> Result<Vec<TransferEvent>, Refusal> {
-        if Some(person) == self.maker {
+        if Some(person) == self.initiator {
             Ok(vec![Cancelled {}.into()])
         } else {
-            ErrorCode::NotTheMaker.refuse("only its maker can cancel a transfer")
+            ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a transfer")
         }
     }
 

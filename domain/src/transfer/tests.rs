@@ -10,7 +10,7 @@ use crate::{
 };
 use uuid::Uuid;
 
-const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(2));
 
 fn intent() -> Intent {
@@ -33,7 +33,7 @@ fn intent() -> Intent {
 }
 
 /// A requested transfer, as the policy allows or refuses it.
-pub(super) fn requested_by_maker(intent: Intent, passed: bool) -> Requested {
+pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested {
     let rule = "known".to_owned().try_into().expect("a label");
     let kind = EffectKind::Allowlist;
     let inputs = [].into();
@@ -42,7 +42,7 @@ pub(super) fn requested_by_maker(intent: Intent, passed: bool) -> Requested {
     let quorums = Quorums(vec![Quorum { approvals: 2, group }]);
     Requested {
         intent,
-        maker: MAKER,
+        initiator: INITIATOR,
         proposal: passed.then_some(PROPOSAL),
         client: ClientId(Uuid::from_u128(7)),
         refills: None,
@@ -59,12 +59,12 @@ pub(super) fn requested_by_maker(intent: Intent, passed: bool) -> Requested {
 }
 
 fn request(intent: Intent, passed: bool) -> Command {
-    let requested = Requested { proposal: None, ..requested_by_maker(intent, passed) };
+    let requested = Requested { proposal: None, ..requested_by_initiator(intent, passed) };
     Command::Request { proposal: PROPOSAL, requested: requested.into() }
 }
 
 fn requested(passed: bool) -> TransferEvent {
-    requested_by_maker(intent(), passed).into()
+    requested_by_initiator(intent(), passed).into()
 }
 
 fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
@@ -223,15 +223,17 @@ fn a_transfer_fails_before_its_signature_or_on_its_chain() {
 fn a_transfer_cannot_be_cancelled_once_signing_starts() {
     let cancel = |person| Command::Cancel { person };
     for steps in [1, 2] {
-        given::<Transfer>(life(steps)).when(cancel(MAKER)).then([Cancelled {}.into()]);
+        given::<Transfer>(life(steps)).when(cancel(INITIATOR)).then([Cancelled {}.into()]);
         given::<Transfer>(life(steps)).when(Command::Expire).then([Expired {}.into()]);
         let other = PersonId(Uuid::from_u128(99));
-        given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheMaker);
+        given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
     }
     given::<Transfer>(life(1)).when(Command::Reject).then([Rejected {}.into()]);
     given::<Transfer>(life(2)).when(Command::Reject).then_refused(ErrorCode::TransferState);
     for steps in 3..=6 {
-        given::<Transfer>(life(steps)).when(cancel(MAKER)).then_refused(ErrorCode::TransferState);
+        given::<Transfer>(life(steps))
+            .when(cancel(INITIATOR))
+            .then_refused(ErrorCode::TransferState);
         given::<Transfer>(life(steps)).when(Command::Expire).then_refused(ErrorCode::TransferState);
     }
 }

@@ -71,7 +71,7 @@ pub struct CountedRequest {
 impl CountedRequest {
     /// Returns what an entry with this date requests.
     pub fn from_event(requested: &crate::transfer::Requested, time: Timestamp) -> Self {
-        let crate::transfer::Requested { intent, maker, client, decision, .. } = requested;
+        let crate::transfer::Requested { intent, initiator, client, decision, .. } = requested;
         Self {
             transfer: intent.transfer,
             time,
@@ -79,7 +79,7 @@ impl CountedRequest {
             client: *client,
             network: intent.network,
             destination: intent.destination.clone(),
-            initiator: *maker,
+            initiator: *initiator,
             asset: intent.asset.without_item(),
             amount: intent.amount,
             value: decision.priced.as_ref().map(|priced| priced.value),

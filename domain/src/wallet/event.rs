@@ -128,7 +128,7 @@ events! {
     pub struct RotationApproved = "wallet.rotation-approved" {
         pub rotation: Rotation,
         pub proposal: ProposalId,
-        pub maker: PersonId,
+        pub initiator: PersonId,
     }
 
     /// A move to another wallet of ours is final. Events of the same entry change what both have.

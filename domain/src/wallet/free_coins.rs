@@ -238,7 +238,7 @@ mod tests {
         };
         TransferRequest {
             intent,
-            maker: None,
+            initiator: None,
             proposal: None,
             at: None,
             client: None,

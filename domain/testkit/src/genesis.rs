@@ -142,7 +142,7 @@ pub fn governance() -> GovernanceConfig {
         log_key: public(&key_of(LOG.0)),
         log_key_ml_dsa_44: Bytes(vec![4; ML_DSA_44_KEY_BYTES]),
         people: vec![
-            person(MAKER, &[Role::Initiator], &[]),
+            person(INITIATOR, &[Role::Initiator], &[]),
             person(ANN, &[Role::Initiator, Role::Approver], &["board"]),
             person(BEN, &[Role::Approver], &["board"]),
             person(CAT, &[Role::Approver], &["board"]),

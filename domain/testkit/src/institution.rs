@@ -58,7 +58,7 @@ pub fn governance_with_officers() -> GovernanceConfig {
     let treasury: &[&str] = &["treasury"];
     GovernanceConfig {
         people: vec![
-            person(MAKER, &[Role::Initiator, Role::KeyCustodian], &[]),
+            person(INITIATOR, &[Role::Initiator, Role::KeyCustodian], &[]),
             person(ANN, &[Role::Initiator, Role::Approver], treasury),
             person(BEN, &[Role::Approver], treasury),
             person(CAT, &[Role::Approver], treasury),
@@ -94,7 +94,7 @@ pub fn stopped_and_released() -> TestLedger {
     let ask = |ledger: &TestLedger, n: u128, subject| {
         let proposal = ProposalId(Uuid::from_u128(n));
         let expires_at = ledger.in_an_hour();
-        (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
+        (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
     };
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Wallet(LTC_WALLET);

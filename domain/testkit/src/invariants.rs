@@ -70,7 +70,7 @@ impl TestLedger {
             let opened = proposal.answers().map(|answers| &answers.opened);
             let is_transfer = |opened: &&Opened| matches!(opened.subject, Subject::Transfer(_));
             open.extend(
-                opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.maker, *id)),
+                opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.initiator, *id)),
             );
         }
         assert_eq!(self.state.open_proposals, open, "which proposals each person has open");
@@ -84,8 +84,8 @@ impl TestLedger {
                 let has_declined = |person| answers.declined.contains_key(person);
                 assert!(!answers.approvals.keys().any(has_declined), "somebody answered twice");
                 assert!(
-                    !answers.approvals.contains_key(&answers.opened.maker),
-                    "the maker counted"
+                    !answers.approvals.contains_key(&answers.opened.initiator),
+                    "the initiator counted"
                 );
             }
         }

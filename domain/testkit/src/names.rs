@@ -13,7 +13,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 /// Only makes requests.
-pub const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+pub const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
 /// Makes requests and approves.
 pub const ANN: PersonId = PersonId(Uuid::from_u128(2));
 /// Approves.

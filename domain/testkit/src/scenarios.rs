@@ -41,7 +41,7 @@ impl TestLedger {
         ledger.make_key(token_plan(), 0x91);
         for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
             ledger
-                .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+                .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
                 .unwrap();
         }
         for (wallet, network, key) in [
@@ -54,7 +54,7 @@ impl TestLedger {
                     network,
                     key,
                     tier: Tier::Hot,
-                    person: MAKER,
+                    person: INITIATOR,
                 })
                 .unwrap();
         }
@@ -97,12 +97,12 @@ impl TestLedger {
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
         ledger
-            .execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER })
+            .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
             .unwrap();
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
             .unwrap();
         ledger.execute(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
         let (_, seen) = seen(wallet, 1, 600_000);
@@ -116,10 +116,10 @@ impl TestLedger {
     /// Carries out the whole ceremony of a key.
     pub fn make_key(&mut self, plan: CeremonyPlan, proposal: u128) {
         let proposal = ProposalId(uuid::Uuid::from_u128(proposal));
-        let maker = MAKER;
+        let initiator = INITIATOR;
         let expires_at = self.in_an_hour();
         let cosigners = Vec::new();
-        let ask = |plan| Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
+        let ask = |plan| Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
         self.execute(ask(plan.clone())).unwrap();
         self.approve(proposal, &[ANN, BEN]);
         for holder in &plan.participants {
@@ -153,7 +153,7 @@ impl TestLedger {
         Command::RequestTransfer {
             intent,
             proposal: transfer_proposal(n),
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at,
         }
     }
@@ -193,9 +193,9 @@ impl TestLedger {
         let cosigners: Vec<_> = (0..cosigners)
             .map(|n| Cosigner { name: label(&format!("vault-{n}")), key: format!("key {n}") })
             .collect();
-        let maker = MAKER;
+        let initiator = INITIATOR;
         let expires_at = self.in_an_hour();
-        Command::RequestKey { proposal, plan, cosigners, maker, expires_at }
+        Command::RequestKey { proposal, plan, cosigners, initiator, expires_at }
     }
 
     /// Carries out the ceremony of a multisig key. It has proven nothing yet.

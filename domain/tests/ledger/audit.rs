@@ -23,7 +23,7 @@ fn a_request_does_not_outlive_the_policy() {
     let ask = |seconds| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
-        maker: MAKER,
+        initiator: INITIATOR,
         expires_at: ledger.now.plus_seconds(seconds),
     };
     for seconds in [1, 86_400] {

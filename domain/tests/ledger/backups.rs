@@ -60,7 +60,7 @@ fn restore(ledger: &TestLedger) -> Command {
     };
     let proposal = ProposalId(Uuid::from_u128(0xd0));
     let expires_at = ledger.in_an_hour();
-    Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at }
+    Command::RequestKeyChange { proposal, change, initiator: INITIATOR, expires_at }
 }
 
 #[test]

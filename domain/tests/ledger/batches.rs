@@ -48,7 +48,7 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     let proposal = transfer_proposal(n);
     let expires_at = ledger.in_an_hour();
     ledger
-        .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        .execute(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
         .unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
 }
@@ -111,7 +111,12 @@ fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
         ProposalId(Uuid::from_u128(0x7000 + u128::from(ledger.state.head.position.get())));
     (
         proposal,
-        Command::Propose { proposal, subject, maker: MAKER, expires_at: ledger.in_an_hour() },
+        Command::Propose {
+            proposal,
+            subject,
+            initiator: INITIATOR,
+            expires_at: ledger.in_an_hour(),
+        },
     )
 }
 
@@ -219,7 +224,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
         batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(2)),
         ledger.fail(1),
         sign(1, 1),
-        Command::CancelTransfer { transfer: transfer(1), person: MAKER },
+        Command::CancelTransfer { transfer: transfer(1), person: INITIATOR },
         Command::StopTransfer { transfer: transfer(1), stopped },
         propose(&ledger, abandon(1)).1,
     ] {

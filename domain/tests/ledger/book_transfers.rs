@@ -39,7 +39,7 @@ const MONEY: u128 = 1_800_000;
 pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
         ledger
-            .execute(Command::OpenAccount { account, client: BUYER, asset, person: MAKER })
+            .execute(Command::OpenAccount { account, client: BUYER, asset, person: INITIATOR })
             .unwrap();
     }
     policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.book_transfers = quorum(2, group));
@@ -83,7 +83,7 @@ fn id_of(book_transfer: &BookTransfer) -> ProposalId {
 fn propose(ledger: &TestLedger, book_transfer: &BookTransfer) -> Command {
     let subject = Subject::BookTransfer(book_transfer.clone());
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal: id_of(book_transfer), subject, maker: MAKER, expires_at }
+    Command::Propose { proposal: id_of(book_transfer), subject, initiator: INITIATOR, expires_at }
 }
 
 pub(crate) fn open(ledger: &mut TestLedger, book_transfer: &BookTransfer) -> ProposalId {
@@ -117,7 +117,7 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
         } else {
             AccountId::derive(client, asset)
         };
-        ledger.write(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+        ledger.write(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
         accounts.push(account);
     }
     accounts
@@ -192,8 +192,8 @@ fn a_policy_asks_a_real_quorum_about_book_transfers() {
 fn only_an_initiator_proposes_a_book_transfer() {
     let mut ledger = exchange();
     let mut command = propose(&ledger, &sale("trades", 1_000));
-    let Command::Propose { maker, .. } = &mut command else { unreachable!() };
-    *maker = OLA;
+    let Command::Propose { initiator, .. } = &mut command else { unreachable!() };
+    *initiator = OLA;
     ledger.refused(command, ErrorCode::RoleMissing);
 }
 
@@ -268,7 +268,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
     let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
     ledger.refused(last_approval.clone(), ErrorCode::AccountOverdraw);
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
         .unwrap();
     ledger.execute(last_approval).unwrap();
     assert_eq!(total(&ledger, BUYER_LTC), MONEY);
@@ -295,7 +295,7 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
     ledger
-        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, person: MAKER })
+        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, person: INITIATOR })
         .unwrap();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     ledger.approve(proposal, &[ANN]);
@@ -340,7 +340,7 @@ fn a_book_transfer_has_the_id_that_follows_from_its_reference() {
     );
     let expires_at = ledger.in_an_hour();
     for subject in [Subject::BookTransfer(sale("fees", 1_000)), ProveReserves {}.into()] {
-        let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
+        let command = Command::Propose { proposal, subject, initiator: INITIATOR, expires_at };
         ledger.refused(command, ErrorCode::Reference);
     }
 }
@@ -503,7 +503,7 @@ fn a_proof_of_reserves_has_the_book_transfers_before_its_opening() {
 
 /// Returns the bytes that these entries take in a signer's `log.jsonl`: a line for each entry, and one for its payload.
 fn stored_bytes(entries: &[RecordedEntry]) -> usize {
-    let actor = format!("person:{MAKER}");
+    let actor = format!("person:{INITIATOR}");
     let bytes = |recorded: &RecordedEntry| {
         let entry = EntryRef {
             position: recorded.head.position,

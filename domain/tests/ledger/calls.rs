@@ -73,7 +73,12 @@ fn swap(n: u8, amount: u128) -> Intent {
 
 fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
+    Command::RequestTransfer {
+        intent,
+        proposal: transfer_proposal(n),
+        initiator: INITIATOR,
+        expires_at,
+    }
 }
 
 fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
@@ -141,7 +146,7 @@ pub(crate) fn called() -> TestLedger {
 }
 
 fn cancel_call() -> Command {
-    Command::CancelTransfer { transfer: transfer(CALL), person: MAKER }
+    Command::CancelTransfer { transfer: transfer(CALL), person: INITIATOR }
 }
 
 fn freeze_contract(at: &str) -> Command {

@@ -117,7 +117,9 @@ fn change_takes_the_place_of_what_a_cancellation_left() {
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
     let asset = LTC;
-    ledger.execute(Command::OpenAccount { account: other, client, asset, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account: other, client, asset, person: INITIATOR })
+        .unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let to = address("rltc1qother");
     let derived = AddressDerived { address: to.clone(), path, account: Some(other) };
@@ -147,7 +149,9 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     let wallet = WalletId(Uuid::from_u128(0x32));
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
-    ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+        .unwrap();
     let from_there = |ledger: &TestLedger| {
         let mut request = ledger.request(2, LTC_WALLET, 1_000);
         let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };

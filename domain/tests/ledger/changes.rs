@@ -40,12 +40,12 @@ fn proposal_id(n: u128) -> ProposalId {
 
 fn ask(ledger: &TestLedger, n: u128, change: KeyChange) -> Command {
     let expires_at = ledger.in_an_hour();
-    Command::RequestKeyChange { proposal: proposal_id(n), change, maker: MAKER, expires_at }
+    Command::RequestKeyChange { proposal: proposal_id(n), change, initiator: INITIATOR, expires_at }
 }
 
 fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal: proposal_id(n), subject, maker: MAKER, expires_at }
+    Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
 
 fn published(holder: SignerId, epoch: u32, round: u16) -> Command {
@@ -172,7 +172,9 @@ fn a_change_that_would_break_the_key_is_refused() {
     ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
     // There can be only one change at a time.
     ledger.refused(ask(&ledger, 2, refresh([1, 2])), ErrorCode::KeyState);
-    ledger.execute(Command::CancelProposal { proposal: proposal_id(1), person: MAKER }).unwrap();
+    ledger
+        .execute(Command::CancelProposal { proposal: proposal_id(1), person: INITIATOR })
+        .unwrap();
     ledger.execute(ask(&ledger, 3, refresh([1, 2]))).unwrap();
     assert_eq!(epoch(&ledger), 1);
 }
@@ -279,7 +281,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.authorised(1, 1).unwrap();
-    for person in [MAKER, ANN, ADA] {
+    for person in [INITIATOR, ANN, ADA] {
         let quarantined = Quarantined { person, reason: "no".to_owned() };
         let set = Command::QuarantineSigner { signer: signer(3), quarantined };
         ledger.refused(set, ErrorCode::RoleMissing);
@@ -294,7 +296,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     let proposal = proposal_id(9);
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
-    let made = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
+    let made = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.refused(made, ErrorCode::SignerQuarantined);
     ledger.refused(ask(&ledger, 1, refresh([1, 2])), ErrorCode::SignerQuarantined);
     // The others can continue without the quarantined one.
@@ -422,7 +424,7 @@ fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
     ledger
         .refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 4), ErrorCode::KeyState);
-    let quarantined = Quarantined { person: MAKER, reason: reason() };
+    let quarantined = Quarantined { person: INITIATOR, reason: reason() };
     let signer = signer(1);
     ledger.refused(Command::QuarantineSigner { signer, quarantined }, ErrorCode::RoleMissing);
 }

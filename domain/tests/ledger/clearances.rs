@@ -235,8 +235,8 @@ pub(crate) fn ended() -> TestLedger {
     }
     let transfer = transfer(1);
     ledger.refused(Command::ExpireTransfer { transfer }, ErrorCode::TransferState);
-    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, ErrorCode::NotTheMaker);
-    ledger.execute(Command::CancelTransfer { transfer, person: MAKER }).unwrap();
+    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, ErrorCode::NotTheInitiator);
+    ledger.execute(Command::CancelTransfer { transfer, person: INITIATOR }).unwrap();
     ledger.wait(HOUR);
     answer(&mut ledger, about(2), ScreeningVerdict::Clear);
     ledger.refused(clear(2), ErrorCode::ProposalExpiry);
@@ -245,7 +245,7 @@ pub(crate) fn ended() -> TestLedger {
 }
 
 #[test]
-fn an_uncleared_transfer_ends_by_expiry_or_by_its_maker() {
+fn an_uncleared_transfer_ends_by_expiry_or_by_its_initiator() {
     assert_eq!(held(&ended()), 0);
 }
 
@@ -343,7 +343,7 @@ pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) 
     let Command::Propose { proposal, subject, expires_at, .. } = propose(ledger, n, subject) else {
         unreachable!()
     };
-    Command::Propose { proposal, subject, maker: COM, expires_at }
+    Command::Propose { proposal, subject, initiator: COM, expires_at }
 }
 
 #[test]
@@ -358,7 +358,8 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
         origin: "https://officers.example".to_owned(),
     };
     let add = |person, key: &ApprovalKey| PeopleChange::AddKey { person, key: key.clone() };
-    let may_ask = |maker, change| governance.may_ask(maker, &Subject::People(change)).is_ok();
+    let may_ask =
+        |initiator, change| governance.may_ask(initiator, &Subject::People(change)).is_ok();
     assert!(may_ask(SERVER, add(COM, &passkey)));
     assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is no compliance officer");
     assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
@@ -374,13 +375,15 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     else {
         unreachable!()
     };
-    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    ledger
+        .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
+        .unwrap();
     let Command::Propose { proposal, subject, expires_at, .. } = by_hand(&ledger, 1, about(1))
     else {
         unreachable!()
     };
-    let by_maker = Command::Propose { proposal, subject, maker: ANN, expires_at };
-    ledger.refused(by_maker, ErrorCode::RoleMissing);
+    let by_initiator = Command::Propose { proposal, subject, initiator: ANN, expires_at };
+    ledger.refused(by_initiator, ErrorCode::RoleMissing);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
     ledger.refused(
         ledger.answer(proposal_id(1), ANN, Answer::Approve),

@@ -48,12 +48,14 @@ fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let asset = LTC;
-    ledger.execute(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     let wallet = LTC_WALLET;
     let key = MULTISIG;
-    ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+        .unwrap();
     ledger.execute(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
     ledger.deposit(LTC_WALLET, 1, 600_000);
     ledger.deposit(LTC_WALLET, 2, 600_000);
@@ -301,9 +303,9 @@ fn a_transfer_with_outside_cosigners_never_fails() {
     ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
     let abandon = Abandon { transfer: transfer(1), excluded_by: None }.into();
     let proposal = ProposalId(Uuid::from_u128(0xe9));
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
-    ledger.execute(Command::Propose { proposal, subject: abandon, maker, expires_at }).unwrap();
+    ledger.execute(Command::Propose { proposal, subject: abandon, initiator, expires_at }).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_abandoned());
 }
@@ -331,8 +333,13 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     // One proof is not enough for a wallet.
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
-    let create =
-        Command::CreateWallet { wallet: LTC_WALLET, network, key: MULTISIG, tier, person: MAKER };
+    let create = Command::CreateWallet {
+        wallet: LTC_WALLET,
+        network,
+        key: MULTISIG,
+        tier,
+        person: INITIATOR,
+    };
     half.refused(create, ErrorCode::KeyUnproven);
 }
 

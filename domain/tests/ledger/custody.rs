@@ -31,20 +31,20 @@ fn ids_are_taken_once() {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     ledger.refused(
-        Command::OpenAccount { account, client, asset: LTC, person: MAKER },
+        Command::OpenAccount { account, client, asset: LTC, person: INITIATOR },
         ErrorCode::IdTaken,
     );
     let wallet = LTC_WALLET;
     let network = Network::LITECOIN_REGTEST;
     let key = FROST_KEY;
-    let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER };
+    let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: INITIATOR };
     ledger.refused(create, ErrorCode::IdTaken);
 }
 
 #[test]
 fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
     let mut ledger = TestLedger::with_wallets();
-    ledger.refused(name_requested(MAKER, LTC_ACCOUNT, "case 7"), ErrorCode::RoleMissing);
+    ledger.refused(name_requested(INITIATOR, LTC_ACCOUNT, "case 7"), ErrorCode::RoleMissing);
     ledger.refused(name_requested(AUDITOR, LTC_ACCOUNT, " "), ErrorCode::ReasonMissing);
     let unknown = AccountId(Uuid::from_u128(0x2f));
     ledger.refused(name_requested(AUDITOR, unknown, "case 7"), ErrorCode::AccountState);
@@ -228,7 +228,9 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         policy.confirmations.insert(network, 1);
         change(policy);
     });
-    ledger.execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+        .unwrap();
     let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
     let place = DepositSeen::place_in(&coins.place, usdx);
     let token = DepositSeen { asset: usdx, amount: Amount::new(250), place, ..coins.clone() };

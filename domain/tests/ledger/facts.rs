@@ -53,7 +53,7 @@ fn a_difference_is_explained_by_its_owner_or_an_officer() {
     let report = DifferenceFound { owner: AUDITOR, ..balance_difference(1, 15) };
     ledger.execute(Command::FindDifference(report)).unwrap();
     assert_eq!(ledger.execute(Command::FindDifference(balance_difference(2, 15))).unwrap(), []);
-    ledger.refused(resolved(1, MAKER), ErrorCode::RoleMissing);
+    ledger.refused(resolved(1, INITIATOR), ErrorCode::RoleMissing);
     ledger.execute(resolved(1, OLA)).unwrap();
     ledger.refused(resolved(1, OLA), ErrorCode::DifferenceState);
     let report = DifferenceFound { owner: AUDITOR, ..balance_difference(3, 16) };

@@ -28,7 +28,7 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
     let intent = Intent { transfer: TransferId(transfer), ..intent(1, ETH_WALLET, 1_000) };
     let proposal = ProposalId(proposal);
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
+    Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
 /// Credits the client with 1 400 in a block of this height.
@@ -47,7 +47,9 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     let transfer = intent.transfer;
     let proposal = ProposalId(dated(ledger.now));
     let expires_at = ledger.in_an_hour();
-    ledger.write(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
+    ledger
+        .write(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
+        .unwrap();
     for person in [ANN, BEN] {
         ledger.write(ledger.answer(proposal, person, Answer::Approve)).unwrap();
     }
@@ -95,7 +97,9 @@ fn ids_of_forgotten_payments_and_proposals_are_refused() {
     let old = dated(ledger.now);
     let older = dated(Timestamp::from_micros(ledger.now.micros() - 1_000));
     ledger.execute(request(&ledger, old, old)).unwrap();
-    ledger.execute(Command::CancelProposal { proposal: ProposalId(old), person: MAKER }).unwrap();
+    ledger
+        .execute(Command::CancelProposal { proposal: ProposalId(old), person: INITIATOR })
+        .unwrap();
     ledger.wait(3_600);
     ledger.refused(request(&ledger, old, old), ErrorCode::IdTaken);
     forget(&mut ledger);

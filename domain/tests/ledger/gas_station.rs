@@ -46,7 +46,13 @@ fn ready() -> TestLedger {
     let network = Network::ETHEREUM_DEV;
     let tier = Tier::Hot;
     ledger
-        .execute(Command::CreateWallet { wallet: WALLET, network, key: KEY, tier, person: MAKER })
+        .execute(Command::CreateWallet {
+            wallet: WALLET,
+            network,
+            key: KEY,
+            tier,
+            person: INITIATOR,
+        })
         .unwrap();
     tokens::admit(&mut ledger, "board");
     for (address, path, account) in

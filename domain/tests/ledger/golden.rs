@@ -127,7 +127,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         let decline = ledger.answer(transfer_proposal(6), who, Answer::Decline);
         put(&mut ledger, decline);
     }
-    put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), person: MAKER });
+    put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), person: INITIATOR });
     for (wallet, n) in [(LTC_WALLET, 2), (ETH_WALLET, 2)] {
         let (deposit, seen) = seen(wallet, n, 600_000);
         put(&mut ledger, Command::RevertDeposit { deposit });

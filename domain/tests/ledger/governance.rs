@@ -30,9 +30,9 @@ pub(crate) fn proposal_id(n: u128) -> ProposalId {
 
 pub(crate) fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     let proposal = proposal_id(n);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal, subject, maker, expires_at }
+    Command::Propose { proposal, subject, initiator, expires_at }
 }
 
 fn people(ledger: &TestLedger, n: u128, change: &PeopleChange) -> Command {
@@ -286,7 +286,7 @@ fn a_machine_can_request_but_never_approve() {
     else {
         unreachable!()
     };
-    let request = Command::RequestTransfer { intent, proposal, maker: BOT, expires_at };
+    let request = Command::RequestTransfer { intent, proposal, initiator: BOT, expires_at };
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
 }
@@ -376,10 +376,12 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
 fn people_without_the_right_to_propose_are_refused() {
     let mut ledger = TestLedger::with_officers();
     let subject = Subject::People(PeopleChange::Remove { person: DAN });
-    for (maker, ok) in [(COM, false), (AUDITOR, false), (EVA, false), (OLA, true), (ADA, true)] {
-        let proposal = proposal_id(u128::from(maker.0.as_bytes()[15]));
+    for (initiator, ok) in [(COM, false), (AUDITOR, false), (EVA, false), (OLA, true), (ADA, true)]
+    {
+        let proposal = proposal_id(u128::from(initiator.0.as_bytes()[15]));
         let expires_at = ledger.in_an_hour();
-        let command = Command::Propose { proposal, subject: subject.clone(), maker, expires_at };
+        let command =
+            Command::Propose { proposal, subject: subject.clone(), initiator, expires_at };
         if ok {
             ledger.execute(command).unwrap();
         } else {
@@ -460,7 +462,7 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
         assert_eq!(can_answer(&ledger, CAT), Some(ErrorCode::AlreadyAnswered));
         replace_key(&mut ledger, 1);
         assert_eq!(can_answer(&ledger, CAT), None, "the old answer doesn't count");
-        assert_eq!(can_answer(&ledger, MAKER), Some(ErrorCode::MakerChecker));
+        assert_eq!(can_answer(&ledger, INITIATOR), Some(ErrorCode::MakerChecker));
         let text = ledger.statement(transfer_proposal(1), CAT, Answer::Approve);
         let again = Command::AnswerProposal {
             proposal: transfer_proposal(1),
@@ -546,9 +548,9 @@ fn an_approved_policy_does_not_expire_while_it_waits() {
     let mut ledger = book_with_policy_delay();
     let subject = Subject::PolicyChange(without_exchange(&ledger));
     let proposal = proposal_id(1);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.now.plus_seconds(60);
-    ledger.execute(Command::Propose { proposal, subject, maker, expires_at }).unwrap();
+    ledger.execute(Command::Propose { proposal, subject, initiator, expires_at }).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     ledger.wait(60);
     ledger.refused(Command::ExpireProposal { proposal }, ErrorCode::ProposalExpiry);
@@ -646,11 +648,12 @@ fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     let proposal = proposal_id(1);
     let expires_at = ledger.now.plus_seconds(86_400 * 365);
     let subject = Subject::PolicyChange(next_policy(&ledger));
-    let longer = Command::Propose { proposal, subject: subject.clone(), maker: MAKER, expires_at };
+    let longer =
+        Command::Propose { proposal, subject: subject.clone(), initiator: INITIATOR, expires_at };
     ledger.refused(longer, ErrorCode::ProposalExpiry);
     let expires_at = ledger.in_an_hour();
     let strange =
-        Command::Propose { proposal, subject: subject.clone(), maker: AUDITOR, expires_at };
+        Command::Propose { proposal, subject: subject.clone(), initiator: AUDITOR, expires_at };
     ledger.refused(strange, ErrorCode::RoleMissing);
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.

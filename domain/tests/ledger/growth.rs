@@ -26,7 +26,7 @@ const KINDS: [Kind; 8] = [
     ("an account", 250, |_, n| {
         let account = AccountId(id(1, n));
         let client = ClientId(id(10, n));
-        vec![Command::OpenAccount { account, client, asset: LTC, person: MAKER }]
+        vec![Command::OpenAccount { account, client, asset: LTC, person: INITIATOR }]
     }),
     ("an address", 200, |_, n| {
         let next = address(&format!("rltc1qmore{n}"));
@@ -44,15 +44,16 @@ const KINDS: [Kind; 8] = [
     ("a payment that is taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(5, n));
         let request = request_transfer(ledger, id(4, n), proposal.0, "rltc1qexchange");
-        vec![request, Command::CancelProposal { proposal, person: MAKER }]
+        vec![request, Command::CancelProposal { proposal, person: INITIATOR }]
     }),
     ("a key that is asked for and taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(7, n));
         let plan = CeremonyPlan { key: KeyId(id(6, n)), ..frost_plan() };
         let cosigners = Vec::new();
         let expires_at = ledger.in_an_hour();
-        let ask = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
-        vec![ask, Command::CancelProposal { proposal, person: MAKER }]
+        let ask =
+            Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
+        vec![ask, Command::CancelProposal { proposal, person: INITIATOR }]
     }),
     ("a signer that comes and goes", 0, |ledger, _| {
         let signer = signer(1);
@@ -77,7 +78,7 @@ fn request_transfer(ledger: &TestLedger, transfer: Uuid, proposal: Uuid, to: &st
     let intent = Intent { transfer, destination, ..intent(1, LTC_WALLET, 1_000) };
     let proposal = ProposalId(proposal);
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
+    Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
 #[test]
@@ -123,7 +124,7 @@ fn a_client_has_at_most_10_000_accounts() {
     let mut ledger = TestLedger::with_officers();
     let open = |n, client| {
         let account = AccountId(id(1, n));
-        Command::OpenAccount { account, client, asset: LTC, person: MAKER }
+        Command::OpenAccount { account, client, asset: LTC, person: INITIATOR }
     };
     let mut last = 0;
     while ledger.state.account_holders[&CLIENT] < 10_000 {
@@ -168,7 +169,7 @@ fn a_person_has_at_most_1_000_open_proposals_about_other_things() {
     ledger.refused(ask(&ledger, 1_001), ErrorCode::CountLimit);
     ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
     ledger
-        .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: MAKER })
+        .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: INITIATOR })
         .unwrap();
     ledger.write(ask(&ledger, 1_001)).unwrap();
 }

@@ -46,7 +46,7 @@ fn a_genesis_signature_is_over_the_whole_governance_config() {
 #[test]
 fn a_genesis_signature_is_made_with_an_enrolled_key() {
     let mut initialized = initialized(governance(), &INITIAL_APPROVERS);
-    let stranger = key_of(MAKER.0);
+    let stranger = key_of(INITIATOR.0);
     let text = statement::genesis(&initialized.governance);
     initialized.signatures[0].key = public(&stranger);
     initialized.signatures[0].signature = sign(&stranger, &text);
@@ -62,7 +62,7 @@ fn a_log_is_initialized_once_and_first() {
     );
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    let open = Command::OpenAccount { account, client, asset: LTC, person: MAKER };
+    let open = Command::OpenAccount { account, client, asset: LTC, person: INITIATOR };
     TestLedger::empty().refused(open, ErrorCode::GovernanceState);
 }
 

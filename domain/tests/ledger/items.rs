@@ -53,7 +53,9 @@ fn admit(ledger: &mut TestLedger, group: &str) {
 
 fn open(ledger: &mut TestLedger, asset: Asset) {
     let account = AccountId::derive(CLIENT, asset);
-    ledger.execute(Command::OpenAccount { account, client: CLIENT, asset, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+        .unwrap();
 }
 
 fn see(n: u8, asset: Asset) -> Command {
@@ -77,7 +79,12 @@ fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
     let account = AccountId::derive(CLIENT, asset);
     let intent = Intent { account, asset, ..intent(n, ETH_WALLET, 1) };
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
+    Command::RequestTransfer {
+        intent,
+        proposal: transfer_proposal(n),
+        initiator: INITIATOR,
+        expires_at,
+    }
 }
 
 fn total(ledger: &TestLedger, asset: Asset) -> u128 {
@@ -103,7 +110,7 @@ fn nobody_has_an_account_in_a_whole_collection() {
     let mut ledger = admitting();
     let account = AccountId::derive(CLIENT, collection());
     let asset = collection();
-    let open = Command::OpenAccount { account, client: CLIENT, asset, person: MAKER };
+    let open = Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR };
     ledger.refused(open, ErrorCode::TokenUnknown);
 }
 

@@ -19,7 +19,7 @@ use strongroom_domain::{
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
 
 fn change_label(labelled: LabelTarget, text: &str) -> Command {
-    Command::ChangeLabel { labelled, label: label(text), person: MAKER }
+    Command::ChangeLabel { labelled, label: label(text), person: INITIATOR }
 }
 
 fn rename(labelled: LabelTarget, text: &str) -> Subject {

@@ -83,11 +83,11 @@ fn unruled() -> TestLedger {
     let asset = BTC;
     let tier = Tier::Hot;
     for (account, client) in [(HOUSE, ClientId(Uuid::from_u128(0xb6))), (PAYER, CLIENT)] {
-        ledger.execute(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+        ledger.execute(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
     }
     for (wallet, network, key) in [(VAULT, BTC.network(), FROST_KEY), (NODE, LIGHTNING, NODE_KEY)] {
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
             .unwrap();
     }
     ledger
@@ -233,7 +233,7 @@ fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
 fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }
+    Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
 /// Authorises the first attempt of transfer `n`, with all free UTXOs if the wallet has some.
@@ -422,7 +422,9 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     ledger.make_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
     let network = LIGHTNING;
     let tier = Tier::Hot;
-    ledger.execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+        .unwrap();
     for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
         let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
         ledger.refused(too_much, ErrorCode::OwnNode);
@@ -603,7 +605,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(2), person: MAKER })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(2), person: INITIATOR })
         .unwrap();
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);

@@ -222,8 +222,8 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     let intent = Intent { wallet: WALLET, ..intent(1, LTC_WALLET, 1_200_000) };
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
-    let maker = MAKER;
-    ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+    let initiator = INITIATOR;
+    ledger.execute(Command::RequestTransfer { intent, proposal, initiator, expires_at }).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
     for wrong in [
         refill(&ledger, 2, &|intent| intent.amount = Amount::new(1_200_001)),
@@ -257,7 +257,7 @@ fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     {
         let network = ETH.network();
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
             .unwrap();
     }
     admit(&mut ledger, "board");

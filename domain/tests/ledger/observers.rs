@@ -697,7 +697,7 @@ pub(crate) fn paid_to_own_address() -> TestLedger {
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
     ledger
-        .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        .execute(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
         .unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
@@ -730,8 +730,14 @@ fn observed_on_cardano() -> TestLedger {
     let asset = network.native_asset();
     let wallet = LTC_WALLET;
     for command in [
-        Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset, person: MAKER },
-        Command::CreateWallet { wallet, network, key: FROST_KEY, tier: Tier::Hot, person: MAKER },
+        Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset, person: INITIATOR },
+        Command::CreateWallet {
+            wallet,
+            network,
+            key: FROST_KEY,
+            tier: Tier::Hot,
+            person: INITIATOR,
+        },
         derive(wallet, ltc_address(), Branch::Deposit, 0),
     ] {
         ledger.execute(command).unwrap();
@@ -867,17 +873,19 @@ fn officers_confirm_only_the_content_that_was_proposed() {
 }
 
 #[test]
-fn the_maker_of_a_payment_cannot_confirm_that_it_is_unpaid() {
+fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
     let mut ledger = observed_book();
     let intent = intent(1, ETH_WALLET, 1_000);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
-    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    ledger
+        .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
+        .unwrap();
     ledger.approve(proposal, &[BEN, CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.execute(ask_to_confirm(&ledger, unpaid(1))).unwrap();
-    let by_maker = ledger.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
-    ledger.refused(by_maker, ErrorCode::ApproverNotInGroup);
+    let by_initiator = ledger.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+    ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
 }
 
 /// Returns a log in which a fact of each kind waits for observers, and these facts.

@@ -22,7 +22,7 @@ fn freeze(n: u8, scope: FreezeScope) -> Command {
 fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::from_u128(0xa0 + u128::from(n)));
     let expires_at = ledger.in_an_hour();
-    (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
+    (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
 }
 
 fn stop(n: u8) -> Command {
@@ -74,7 +74,7 @@ fn a_freeze_covers_what_it_names_and_nothing_else() {
 #[test]
 fn only_an_officer_freezes_and_only_what_exists() {
     let mut ledger = TestLedger::with_officers();
-    for person in [MAKER, ANN, ADA] {
+    for person in [INITIATOR, ANN, ADA] {
         let reason = "reason".to_owned();
         let scope = FreezeScope::Everything;
         let set = freeze::Set { freeze: freeze_id(1), scope, person, reason };
@@ -189,7 +189,7 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
 fn only_an_officer_stops_a_transfer() {
     let mut ledger = TestLedger::with_officers();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    let stopped = Stopped { person: MAKER, reason: "mine".to_owned() };
+    let stopped = Stopped { person: INITIATOR, reason: "mine".to_owned() };
     let command = Command::StopTransfer { transfer: transfer(1), stopped };
     ledger.refused(command, ErrorCode::RoleMissing);
 }

@@ -43,7 +43,12 @@ pub(crate) fn to_new_address(ledger: &TestLedger, n: u32) -> Intent {
 /// The request whose proposal is [`transfer_proposal`] `n`.
 fn request(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
-    Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at: ledger.in_an_hour() }
+    Command::RequestTransfer {
+        intent,
+        proposal,
+        initiator: INITIATOR,
+        expires_at: ledger.in_an_hour(),
+    }
 }
 
 /// Requests a transfer, and returns its state.
@@ -115,7 +120,7 @@ fn a_reference_is_used_once() {
     let other_amount = Intent { amount: Amount::new(2_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
         .unwrap();
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
@@ -144,7 +149,7 @@ fn a_forgotten_order_cannot_be_requested_again() {
     let withdrawal = order(&ledger);
     ledger.execute(request(&ledger, 1, withdrawal.clone())).unwrap();
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
         .unwrap();
     forget(&mut ledger);
     assert!(ledger.state.transfers.is_empty());
@@ -276,11 +281,11 @@ fn on_abort(person: PersonId) -> Command {
 
 /// It may wait because its max fee is too low.
 #[test]
-fn only_its_maker_calls_off_an_approved_payment() {
+fn only_its_initiator_calls_off_an_approved_payment() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(on_abort(ANN), ErrorCode::NotTheMaker);
-    let events = ledger.execute(on_abort(MAKER)).unwrap();
+    ledger.refused(on_abort(ANN), ErrorCode::NotTheInitiator);
+    let events = ledger.execute(on_abort(INITIATOR)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
     assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
 }
@@ -290,5 +295,5 @@ fn only_its_maker_calls_off_an_approved_payment() {
 fn a_payment_with_an_attempt_cannot_be_called_off() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.refused(on_abort(MAKER), ErrorCode::TransferState);
+    ledger.refused(on_abort(INITIATOR), ErrorCode::TransferState);
 }

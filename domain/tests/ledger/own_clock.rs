@@ -46,7 +46,7 @@ fn note(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
         wallet: intent.wallet,
         client,
         destination: intent.destination,
-        initiator: request.maker.unwrap(),
+        initiator: request.initiator.unwrap(),
         network: intent.asset.network(),
         asset: intent.asset,
         amount: intent.amount,

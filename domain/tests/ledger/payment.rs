@@ -25,7 +25,12 @@ fn with_intent(
     let mut intent = intent(n, LTC_WALLET, 1_000);
     change(&mut intent);
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
+    Command::RequestTransfer {
+        intent,
+        proposal: transfer_proposal(n),
+        initiator: INITIATOR,
+        expires_at,
+    }
 }
 
 #[test]
@@ -143,11 +148,13 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         ledger.deposit(wallet, 1, 600_000);
         let request = ledger.request(n, wallet, 600_000);
         ledger.refused(request.clone(), ErrorCode::AccountOverdraw);
-        let Command::RequestTransfer { intent, proposal, maker, expires_at } = request else {
+        let Command::RequestTransfer { intent, proposal, initiator, expires_at } = request else {
             unreachable!()
         };
         let intent = Intent { subtract_fee: true, ..intent };
-        ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+        ledger
+            .execute(Command::RequestTransfer { intent, proposal, initiator, expires_at })
+            .unwrap();
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         ledger.execute(ledger.attempt(n, 1)).unwrap();
         assert_eq!(ledger.authorised(n, 1), Ok(()));
@@ -190,17 +197,17 @@ fn amounts_that_the_ledger_cannot_add_up_are_refused() {
 #[test]
 fn only_an_initiator_can_request_a_transfer_and_only_once() {
     let mut ledger = TestLedger::funded();
-    let ask = |ledger: &TestLedger, n, maker| Command::RequestTransfer {
+    let ask = |ledger: &TestLedger, n, initiator| Command::RequestTransfer {
         intent: intent(n, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
-        maker,
+        initiator,
         expires_at: ledger.in_an_hour(),
     };
     ledger.refused(ask(&ledger, 1, BEN), ErrorCode::RoleMissing);
     ledger.refused(ask(&ledger, 1, AUDITOR), ErrorCode::RoleMissing);
-    ledger.execute(ask(&ledger, 1, MAKER)).unwrap();
+    ledger.execute(ask(&ledger, 1, INITIATOR)).unwrap();
     // Another transfer with the same proposal.
-    ledger.refused(ask(&ledger, 2, MAKER), ErrorCode::IdTaken);
+    ledger.refused(ask(&ledger, 2, INITIATOR), ErrorCode::IdTaken);
 }
 
 #[test]
@@ -209,7 +216,7 @@ fn a_proposal_is_open_no_longer_than_the_policy_allows() {
     let ask = |expires_at: Timestamp| Command::RequestTransfer {
         intent: intent(1, LTC_WALLET, 1_000),
         proposal: transfer_proposal(1),
-        maker: MAKER,
+        initiator: INITIATOR,
         expires_at,
     };
     let now = ledger.now;
@@ -219,12 +226,14 @@ fn a_proposal_is_open_no_longer_than_the_policy_allows() {
 }
 
 #[test]
-fn the_maker_of_a_transfer_can_never_approve_it() {
+fn the_initiator_of_a_transfer_can_never_approve_it() {
     let mut ledger = TestLedger::funded();
     let expires_at = ledger.in_an_hour();
     let intent = intent(1, LTC_WALLET, 1_000);
     let proposal = transfer_proposal(1);
-    ledger.execute(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at }).unwrap();
+    ledger
+        .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
+        .unwrap();
     ledger.refused(
         ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
         ErrorCode::MakerChecker,
@@ -266,7 +275,7 @@ fn only_approvers_of_the_group_can_answer() {
         ErrorCode::RoleMissing,
     );
     ledger.refused(
-        ledger.answer(transfer_proposal(1), MAKER, Answer::Approve),
+        ledger.answer(transfer_proposal(1), INITIATOR, Answer::Approve),
         ErrorCode::MakerChecker,
     );
 }
@@ -340,19 +349,19 @@ fn a_declined_transfer_releases_its_hold() {
     );
 }
 
-/// The maker can do so only while its proposal is open.
+/// The initiator can do so only while its proposal is open.
 #[test]
-fn only_the_maker_can_cancel_a_transfer() {
+fn only_the_initiator_can_cancel_a_transfer() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let cancel = |n, person| Command::CancelProposal { proposal: transfer_proposal(n), person };
-    ledger.refused(cancel(1, ANN), ErrorCode::NotTheMaker);
-    ledger.refused(cancel(9, MAKER), ErrorCode::ProposalNotOpen);
-    ledger.execute(cancel(1, MAKER)).unwrap();
+    ledger.refused(cancel(1, ANN), ErrorCode::NotTheInitiator);
+    ledger.refused(cancel(9, INITIATOR), ErrorCode::ProposalNotOpen);
+    ledger.execute(cancel(1, INITIATOR)).unwrap();
     assert_eq!(status(&ledger, 1), "cancelled");
     assert_eq!(available(&ledger), 1_800_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
-    ledger.refused(cancel(2, MAKER), ErrorCode::ProposalNotOpen);
+    ledger.refused(cancel(2, INITIATOR), ErrorCode::ProposalNotOpen);
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(crate) fn propose(
     change(&mut policy);
     let subject = Subject::PolicyChange(policy);
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal, subject, maker: MAKER, expires_at }
+    Command::Propose { proposal, subject, initiator: INITIATOR, expires_at }
 }
 
 /// Puts a policy in force that two people approved.
@@ -52,7 +52,7 @@ fn a_quorum_puts_a_policy_in_force() {
         Command::RequestTransfer {
             intent,
             proposal: transfer_proposal(n),
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at,
         }
     };
@@ -116,7 +116,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
     ledger.execute(propose(&ledger, second, |policy| policy.proposal_lifetime_s = 200)).unwrap();
     enact(&mut ledger, PROPOSAL, |policy| policy.proposal_lifetime_s = 100);
     ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::PolicyInvalid);
-    ledger.execute(Command::CancelProposal { proposal: second, person: MAKER }).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: second, person: INITIATOR }).unwrap();
 }
 
 #[test]

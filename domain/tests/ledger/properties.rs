@@ -70,7 +70,7 @@ enum Step {
 }
 
 fn person() -> impl Strategy<Value = PersonId> {
-    proptest::sample::select(vec![ANN, BEN, CAT, ANN, BEN, CAT, DAN, MAKER, AUDITOR])
+    proptest::sample::select(vec![ANN, BEN, CAT, ANN, BEN, CAT, DAN, INITIATOR, AUDITOR])
 }
 
 /// Uses small numbers, so that steps often concern the same transfer.
@@ -89,12 +89,12 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (n(), attempt()).prop_map(|(n, attempt)| Step::Find(n, attempt)),
         12 => n().prop_map(Step::Advance),
         6 => (n(), any::<bool>(), 0_u128..1_500_000,
-            prop_oneof![5 => Just(MAKER), 2 => Just(ANN), 1 => Just(BEN)])
-            .prop_map(|(n, wallet, amount, maker)| Step::Ask(n, wallet, amount, maker)),
+            prop_oneof![5 => Just(INITIATOR), 2 => Just(ANN), 1 => Just(BEN)])
+            .prop_map(|(n, wallet, amount, initiator)| Step::Ask(n, wallet, amount, initiator)),
         14 => (n(), person(), prop::bool::weighted(0.85))
             .prop_map(|(n, who, yes)| Step::Answer(n, who, yes)),
         2 => (n(), person(), person()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
-        3 => (n(), prop_oneof![Just(MAKER), person()]).prop_map(|(n, who)| Step::Cancel(n, who)),
+        3 => (n(), prop_oneof![Just(INITIATOR), person()]).prop_map(|(n, who)| Step::Cancel(n, who)),
         3 => n().prop_map(Step::Expire),
         7 => (n(), attempt()).prop_map(|(n, attempt)| Step::Attempt(n, attempt)),
         1 => (n(), n()).prop_map(|(n, from)| Step::Steal(n, from)),
@@ -141,9 +141,9 @@ fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
         Transfer::Checking(_) => Some(Command::ClearTransfer { transfer: transfer(n) }),
         Transfer::AwaitingApproval(_) => {
             let answers = ledger.state.proposals[&transfer_proposal(n)].answers()?;
-            let who = [ANN, BEN, CAT]
-                .into_iter()
-                .find(|who| *who != answers.opened.maker && !answers.approvals.contains_key(who))?;
+            let who = [ANN, BEN, CAT].into_iter().find(|who| {
+                *who != answers.opened.initiator && !answers.approvals.contains_key(who)
+            })?;
             Some(ledger.answer(transfer_proposal(n), who, Answer::Approve))
         }
         Transfer::Approved(_) => Some(ledger.attempt(n, 1)),
@@ -188,7 +188,7 @@ fn expand(step: Step) -> Vec<Step> {
     if let Step::SeeAgain(coins, n, amount) = step {
         vec![Step::Revert(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
     } else if let Step::Pay(n, coins, amount) = step {
-        [vec![Step::Ask(n, coins, amount, MAKER)], vec![Step::Advance(n); 6]].concat()
+        [vec![Step::Ask(n, coins, amount, INITIATOR)], vec![Step::Advance(n); 6]].concat()
     } else {
         vec![step]
     }
@@ -208,10 +208,10 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             Command::CreditDeposit { deposit, confirmations: 3 }
         }
         Step::Revert(coins, n) => Command::RevertDeposit { deposit: seen(wallet(coins), n, 1).0 },
-        Step::Ask(n, coins, amount, maker) => Command::RequestTransfer {
+        Step::Ask(n, coins, amount, initiator) => Command::RequestTransfer {
             intent: intent(n, wallet(coins), amount),
             proposal: transfer_proposal(n),
-            maker,
+            initiator,
             expires_at: ledger.in_an_hour(),
         },
         Step::Answer(n, who, yes) => ledger.answer(transfer_proposal(n), who, answer_of(yes)),
@@ -257,12 +257,14 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::AskPolicy(which) => Command::Propose {
             proposal: POLICY_PROPOSAL,
             subject: Subject::PolicyChange(other_policy(ledger, which)),
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at: ledger.in_an_hour(),
         },
         Step::AnswerPolicy(who, yes) => ledger.answer(POLICY_PROPOSAL, who, answer_of(yes)),
         Step::EnactPolicy => Command::EnactPolicy { proposal: POLICY_PROPOSAL },
-        Step::CancelPolicy => Command::CancelProposal { proposal: POLICY_PROPOSAL, person: MAKER },
+        Step::CancelPolicy => {
+            Command::CancelProposal { proposal: POLICY_PROPOSAL, person: INITIATOR }
+        }
     })
 }
 
@@ -301,10 +303,10 @@ fn check_signers_view(ledger: &TestLedger) {
             }
             let (requested, mut approvers) = approvals(&ledger.history, n);
             let requested = requested.expect("it was asked for");
-            approvers.remove(&requested.maker);
+            approvers.remove(&requested.initiator);
             let decision = &requested.decision;
             let at = ledger.state.transfers[&transfer(n)].request().unwrap().at.unwrap();
-            let request = (requested.maker, requested.client, at, decision.priced.as_ref());
+            let request = (requested.initiator, requested.client, at, decision.priced.as_ref());
             let today =
                 judge(&ledger.state, &standing_policy(ledger), &requested.intent, request).unwrap();
             for quorums in [&decision.quorums, &today.quorums] {

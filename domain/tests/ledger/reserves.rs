@@ -135,7 +135,9 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
+        .unwrap();
     let mut copied = Claims::default();
     let mut last = None;
     for n in 9.. {

@@ -33,7 +33,9 @@ fn a_log_goes_on_under_another_origin() {
     }
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
+        .unwrap();
 }
 
 #[test]
@@ -42,7 +44,7 @@ fn only_the_governance_quorum_lets_a_log_go_on() {
     refused(|c| c.signatures.clear(), ErrorCode::LogRollback);
     refused(|c| c.signatures[1] = c.signatures[0].clone(), ErrorCode::ApproverNotInGroup);
     refused(|c| c.signatures[1] = signed(c, DAN), ErrorCode::ApproverNotInGroup);
-    refused(|c| c.signatures[1] = signed(c, MAKER), ErrorCode::RoleMissing);
+    refused(|c| c.signatures[1] = signed(c, INITIATOR), ErrorCode::RoleMissing);
     refused(|c| c.signatures[1].key = public(&key_of(ANN.0)), ErrorCode::ApprovalKeyUnknown);
     refused(
         |c| c.signatures[1].signature = c.signatures[0].signature.clone(),
@@ -101,7 +103,9 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger.execute(Command::OpenAccount { account, client, asset: LTC, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
+        .unwrap();
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

@@ -46,7 +46,7 @@ fn rotation(wallet: WalletId) -> Rotation {
 fn propose(ledger: &TestLedger, n: u128, rotation: Rotation) -> Command {
     let proposal = rotation_proposal(n);
     let subject = Subject::Rotate(rotation);
-    Command::Propose { proposal, subject, maker: MAKER, expires_at: ledger.in_an_hour() }
+    Command::Propose { proposal, subject, initiator: INITIATOR, expires_at: ledger.in_an_hour() }
 }
 
 fn rotate(ledger: &mut TestLedger, n: u128, rotation: Rotation) {
@@ -68,14 +68,14 @@ fn ready() -> TestLedger {
     ] {
         let tier = Tier::Hot;
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: MAKER })
+            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
             .unwrap();
     }
     ledger.execute(derive(NEW_LTC, to_ltc(), Branch::Change, 0)).unwrap();
     ledger.execute(derive(NEW_ETH, to_eth(), Branch::Deposit, 0)).unwrap();
     ledger.execute(derive(OTHER_LTC, address("rltc1qother"), Branch::Change, 0)).unwrap();
     let client = ClientId(Uuid::from_u128(0xc31));
-    let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, person: MAKER };
+    let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, person: INITIATOR };
     ledger.execute(open).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let at = address("rltc1qbystander");
@@ -389,13 +389,13 @@ fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
     // More than there is, and an address that is neither on the allowlist nor the account's own.
     ledger.refused(ledger.request(2, LTC_WALLET, 21_000), ErrorCode::WalletRotated);
     let to = |ledger: &TestLedger, n, destination: Address| {
-        let Command::RequestTransfer { intent, proposal, maker, expires_at } =
+        let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
             ledger.request(n, LTC_WALLET, 10_000)
         else {
             unreachable!()
         };
         let intent = Intent { destination, ..intent };
-        Command::RequestTransfer { intent, proposal, maker, expires_at }
+        Command::RequestTransfer { intent, proposal, initiator, expires_at }
     };
     let own = own_address(&mut ledger);
     ledger.execute(to(&ledger, 2, to_ltc())).unwrap();

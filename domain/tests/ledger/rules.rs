@@ -156,7 +156,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         &|ledger| {
             drop(ledger.execute(Command::CancelProposal {
                 proposal: transfer_proposal(1),
-                person: MAKER,
+                person: INITIATOR,
             }));
         },
         &|ledger| {
@@ -291,7 +291,7 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     let expires_at = ledger.in_an_hour();
     let subject = Subject::PolicyChange(policy);
-    ledger.execute(Command::Propose { proposal, subject, maker: ANN, expires_at }).unwrap();
+    ledger.execute(Command::Propose { proposal, subject, initiator: ANN, expires_at }).unwrap();
     ledger.approve(proposal, &[BEN, CAT, DAN]);
     ledger.execute(Command::EnactPolicy { proposal }).unwrap();
     let in_force = ledger.now;
@@ -301,7 +301,12 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
         let expires_at = ledger.in_an_hour();
         let proposal = transfer_proposal(n);
         ledger
-            .execute(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+            .execute(Command::RequestTransfer {
+                intent,
+                proposal,
+                initiator: INITIATOR,
+                expires_at,
+            })
             .unwrap()
     };
     refused_by(&ask(&mut ledger, 1), ErrorCode::DestinationAllowlist, "known (allowlist): ");
@@ -372,7 +377,7 @@ fn a_forged_decision_is_refused() {
         &|r| r.decision.priced = None,
         &|r| r.decision.policy_version += 1,
         &|r| r.client = ClientId(Uuid::from_u128(0x99)),
-        &|r| r.maker = BEN,
+        &|r| r.initiator = BEN,
     ];
     for (n, change) in changes.iter().enumerate() {
         let mut forged = honest.clone();

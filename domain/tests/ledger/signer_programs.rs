@@ -111,13 +111,14 @@ fn a_signer_with_another_program_gets_no_new_work() {
     ledger.refused(ledger.attempt(1, 1), ErrorCode::ProgramNotAdmitted);
 
     let proposal = proposal_id(9);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x777)), ..frost_plan() };
-    let new_key = Command::RequestKey { proposal, plan, cosigners: Vec::new(), maker, expires_at };
+    let new_key =
+        Command::RequestKey { proposal, plan, cosigners: Vec::new(), initiator, expires_at };
     ledger.refused(new_key, ErrorCode::ProgramNotAdmitted);
     let refresh = planned_change(&ledger.state, FROST_KEY, [].into(), None).unwrap();
-    let refresh = Command::RequestKeyChange { proposal, change: refresh, maker, expires_at };
+    let refresh = Command::RequestKeyChange { proposal, change: refresh, initiator, expires_at };
     ledger.refused(refresh, ErrorCode::ProgramNotAdmitted);
 
     change(&mut ledger, 2, admit(&[OLD, NEW]));

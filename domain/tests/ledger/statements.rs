@@ -67,13 +67,13 @@ fn a_payment_statement_says_what_is_unusual() {
 #[test]
 fn a_payment_statement_says_how_much_arrives() {
     let mut ledger = TestLedger::with_officers();
-    let Command::RequestTransfer { intent, proposal, maker, expires_at } =
+    let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, ETH_WALLET, 5_000)
     else {
         unreachable!()
     };
     let intent = Intent { subtract_fee: true, to_contract: true, ..intent };
-    ledger.execute(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
+    ledger.execute(Command::RequestTransfer { intent, proposal, initiator, expires_at }).unwrap();
     let text = ledger.statement(proposal, BEN, Answer::Approve);
     let arrives = "(4000 wei) or more, because the fee comes out of the amount\nTo: ";
     for part in ["\nArrives:      0.00", arrives, "\nContract:     yes, says the server's node"] {
@@ -124,7 +124,7 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
     let proposal = proposal_id(1);
     let cosigners = Vec::new();
     let expires_at = ledger.in_an_hour();
-    let ask = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
+    let ask = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.execute(ask).unwrap();
     same_text("approve-key-ceremony.v1.txt", &ledger.statement(proposal, ANN, Answer::Approve));
 }

@@ -105,7 +105,7 @@ fn proposal_id(n: u8) -> ProposalId {
 
 fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> Command {
     let expires_at = ledger.in_an_hour();
-    Command::Propose { proposal: proposal_id(n), subject, maker: MAKER, expires_at }
+    Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
 
 fn raise(n: u8, max_fee: u128) -> Subject {

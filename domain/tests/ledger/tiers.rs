@@ -34,7 +34,13 @@ pub(crate) fn institution(
 }
 
 fn create(wallet: WalletId, key: KeyId, tier: Tier) -> Command {
-    Command::CreateWallet { wallet, network: Network::LITECOIN_REGTEST, key, tier, person: MAKER }
+    Command::CreateWallet {
+        wallet,
+        network: Network::LITECOIN_REGTEST,
+        key,
+        tier,
+        person: INITIATOR,
+    }
 }
 
 fn signers(numbers: &[u8]) -> Vec<SignerId> {
@@ -82,9 +88,9 @@ fn new_holders_of_a_key_cannot_make_a_warm_wallet_hot() {
     let helpers = signers(&[2, 3]);
     let change = KeyChange { key: FROST_KEY, dropped, joining, helpers };
     let proposal = proposal_id(2);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
-    let change = Command::RequestKeyChange { proposal, change, maker, expires_at };
+    let change = Command::RequestKeyChange { proposal, change, initiator, expires_at };
     ledger.refused(change, ErrorCode::WalletTier);
 }
 
@@ -99,7 +105,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
         let wallet = WALLET;
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
-        Command::CreateWallet { wallet, network, key, tier, person: MAKER }
+        Command::CreateWallet { wallet, network, key, tier, person: INITIATOR }
     };
     ledger.refused(on(Network::TRON_NILE), ErrorCode::WalletTier);
     ledger.execute(on(Network::ETHEREUM_DEV)).unwrap();
@@ -109,11 +115,11 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
 fn an_offline_signer_holds_only_keys_that_sign_in_one_visit() {
     let mut ledger = institution(&[2], |_| ());
     let proposal = proposal_id(1);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
     let plan = frost_plan();
     let cosigners = Vec::new();
-    let request = Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
+    let request = Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
     ledger.refused(request, ErrorCode::CeremonyPlan);
 }
 
@@ -156,8 +162,8 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     {
         let subject = Subject::Signers(SignerChange::Enrol(enrolment));
         let proposal = proposal_id(1);
-        let maker = MAKER;
+        let initiator = INITIATOR;
         let expires_at = ledger.in_an_hour();
-        ledger.refused(Command::Propose { proposal, subject, maker, expires_at }, rule);
+        ledger.refused(Command::Propose { proposal, subject, initiator, expires_at }, rule);
     }
 }

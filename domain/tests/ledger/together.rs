@@ -184,8 +184,8 @@ fn approvals_that_cannot_count_stop_no_others() {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000; 4]);
     let mut own = ledger.request(5, LTC_WALLET, 1_000);
-    let Command::RequestTransfer { maker, .. } = &mut own else { panic!() };
-    *maker = ANN;
+    let Command::RequestTransfer { initiator, .. } = &mut own else { panic!() };
+    *initiator = ANN;
     ledger.execute(own).unwrap();
     proposals.push(transfer_proposal(5));
     let signed_before = approval(&ledger, &proposals, ANN);
@@ -207,7 +207,7 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1_000, 2_000]);
     let command = approval(&ledger, &proposals, ANN);
-    ledger.execute(Command::CancelProposal { proposal: proposals[1], person: MAKER }).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: proposals[1], person: INITIATOR }).unwrap();
     let refusal = ledger.execute(command).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::ProposalNotOpen);
     assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");

@@ -49,7 +49,9 @@ fn admitting() -> TestLedger {
 pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     let account = GAS;
     let client = INSTITUTION;
-    ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client, asset: ETH, person: INITIATOR })
+        .unwrap();
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
@@ -84,7 +86,12 @@ fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Com
     let usual = Intent { account: claim(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
     let intent = change(usual);
     let expires_at = ledger.in_an_hour();
-    Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
+    Command::RequestTransfer {
+        intent,
+        proposal: transfer_proposal(n),
+        initiator: INITIATOR,
+        expires_at,
+    }
 }
 
 /// A payment of 250 with a signed transaction.
@@ -121,7 +128,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
-    let another = Command::OpenAccount { account, client, asset: usdc(), person: MAKER };
+    let another = Command::OpenAccount { account, client, asset: usdc(), person: INITIATOR };
     ledger.refused(another, ErrorCode::AccountState);
 }
 
@@ -132,7 +139,7 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let account = claim();
     let client = INSTITUTION;
     ledger.refused(
-        Command::OpenAccount { account, client, asset: ETH, person: MAKER },
+        Command::OpenAccount { account, client, asset: ETH, person: INITIATOR },
         ErrorCode::AccountState,
     );
 }
@@ -176,7 +183,9 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     receive(&mut ledger, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
-    ledger.execute(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
+    ledger
+        .execute(Command::OpenAccount { account, client, asset: ETH, person: INITIATOR })
+        .unwrap();
     let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
     for wrong in [account, claim()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
@@ -185,9 +194,11 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     ledger.refused(pay(&ledger, 1, with_fee_account(GAS)), ErrorCode::AccountOverdraw);
     ledger.execute(pay(&ledger, 1, with_fee_account(ETH_ACCOUNT))).unwrap();
     let own = ledger.request(2, ETH_WALLET, 1_000);
-    let Command::RequestTransfer { intent, proposal, maker, expires_at } = own else { panic!() };
+    let Command::RequestTransfer { intent, proposal, initiator, expires_at } = own else {
+        panic!()
+    };
     let intent = Intent { fee_account: GAS, ..intent };
-    let other = Command::RequestTransfer { intent, proposal, maker, expires_at };
+    let other = Command::RequestTransfer { intent, proposal, initiator, expires_at };
     ledger.refused(other, ErrorCode::FeeAccount);
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn everything() -> TestLedger {
 
 /// A payment out of the deposit's own account.
 fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
-    let Command::RequestTransfer { intent, proposal, maker, expires_at } =
+    let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {
         unreachable!()
@@ -79,7 +79,7 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
     let account = AccountId::withheld(deposit);
     let intent =
         strongroom_domain::Intent { account, fee_account: account, destination: to, ..intent };
-    Command::RequestTransfer { intent, proposal, maker, expires_at }
+    Command::RequestTransfer { intent, proposal, initiator, expires_at }
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub static KEYS: Projection = Projection {
         Column::integer("threshold", "How many signers must sign together."),
         Column::ids("participants", "The signers that hold the key."),
         Column::id("proposal", "The proposal by which people approved the key."),
-        Column::id("maker", "The person who requested the key."),
+        Column::id("initiator", "The person who requested the key."),
         Column::one_of(
             "state",
             &[
@@ -152,7 +152,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             "key": requested.plan.key, "requested_at": happened.time,
             "protocol": requested.plan.protocol.name(),
             "threshold": requested.plan.threshold, "participants": requested.plan.participants,
-            "proposal": requested.proposal, "maker": requested.maker, "state": "awaiting-approval",
+            "proposal": requested.proposal, "initiator": requested.initiator, "state": "awaiting-approval",
             "epoch": 1,
             "proof": "awaited", "changed_at": happened.time,
         })),

@@ -63,7 +63,7 @@ pub static PROPOSALS: Projection = Projection {
         )
         .found_by(Lookup::Part)
         .optional(),
-        Column::id("maker", "The person who asks. This person can't approve."),
+        Column::id("initiator", "The person who asks. This person can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),
         Column::integer("approvals_needed", "How many people must approve."),
         Column::ids("group", "The people who can answer."),
@@ -148,7 +148,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Opened(opened) => {
             let row = json!({
                 "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
-                "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
+                "kind": opened.subject.name(), "subject": shortened(&opened.subject), "initiator": opened.initiator,
                 "book_transfer": book_transfer_size(rows, &opened.subject)?,
                 "policy_version": opened.policy_version,
                 "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),

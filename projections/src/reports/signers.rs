@@ -70,7 +70,7 @@ pub static SIGNERS: Projection = Projection {
         Column::text(
             "hsm",
             "SoftHSM project SoftHSM v2 firmware 2.6",
-            "The maker, model and firmware of the signer's HSM, as the signer last said.",
+            "The manufacturer, model and firmware of the signer's HSM, as the signer last said.",
         )
         .optional(),
         Column::ids("keys", "The keys of which the signer has a share, or all.").computed(

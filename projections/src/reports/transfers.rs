@@ -76,7 +76,7 @@ pub static TRANSFERS: Projection = Projection {
             "The most that the network may take for the transfer, in the network's own currency.",
         ),
         Column::id(
-            "maker",
+            "initiator",
             "The person who requested the transfer. Empty if it only moves something between our wallets' \
              addresses.",
         )
@@ -109,7 +109,7 @@ pub static TRANSFERS: Projection = Projection {
                 "stopped",
             ],
             "How far the transfer is. `checking`: compliance must clear it before people are asked. \
-             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `cancelled`: its maker withdrew it. `stopped`: \
+             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `cancelled`: its initiator withdrew it. `stopped`: \
              an officer stopped it. `abandoned`: a quorum had it cancelled on the blockchain.",
         )
         .filterable()
@@ -154,7 +154,7 @@ const CALL_COLUMNS: &[Column] = &[
     Column::json(
         "values",
         r#"{"new":"1000000"}"#,
-        "The values that the maker has chosen, by name. Amounts are in base units.",
+        "The values that the initiator has chosen, by name. Amounts are in base units.",
     ),
 ];
 
@@ -313,10 +313,10 @@ fn insert_payment(
     happened: &LoggedEvent<'_>,
     requested: &Requested,
 ) -> Result<(), FoldError> {
-    let Requested { intent, maker, decision, .. } = requested;
+    let Requested { intent, initiator, decision, .. } = requested;
     let state = if requested.cleared_until.is_some() { "checking" } else { "awaiting-approval" };
     let own_columns = json!({
-        "client": requested.client, "proposal": requested.proposal, "maker": maker,
+        "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,
     });
     rows.insert(joined(common_columns(happened, intent, decision.priced.as_ref()), own_columns))

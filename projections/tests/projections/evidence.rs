@@ -177,7 +177,7 @@ fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     let mut ledger = four_transfers();
     // Signer 4 has Ethereum's key in its HSM. Signer 1 has an HSM too, but its share is in software.
     for signer in [1, 4] {
-        let hsm = Some("Maker Model 7.8".to_owned().try_into().unwrap());
+        let hsm = Some("Manufacturer Model 7.8".to_owned().try_into().unwrap());
         let running = SignerBuild { program: Digest::sha256(b"a program"), hsm };
         ledger.report_build(signer, running, None);
     }
@@ -190,8 +190,8 @@ fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
         exceptions.into_iter().map(|exception| exception.subject).collect()
     };
     assert_eq!(exceptions_with("(NULL, NULL)").len(), 2);
-    assert_eq!(exceptions_with("('Maker Model 7.7', '1234')").len(), 2);
-    assert_eq!(exceptions_with("('Maker Model 7.8', '1234')"), [LTC.key().to_string()]);
+    assert_eq!(exceptions_with("('Manufacturer Model 7.7', '1234')").len(), 2);
+    assert_eq!(exceptions_with("('Manufacturer Model 7.8', '1234')"), [LTC.key().to_string()]);
 }
 
 #[test]

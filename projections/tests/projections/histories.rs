@@ -22,7 +22,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::reach_signer,
-    names::{ANN, BEN, CAT, LOG, MAKER},
+    names::{ANN, BEN, CAT, INITIATOR, LOG},
 };
 use uuid::Uuid;
 
@@ -64,7 +64,7 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
             ledger.cast_vote(transfer_proposal(n), ANN, Answer::Decline)
         }
         9 => ledger
-            .execute(Command::CancelProposal { proposal: transfer_proposal(n), person: MAKER }),
+            .execute(Command::CancelProposal { proposal: transfer_proposal(n), person: INITIATOR }),
         10 => {
             ledger.wait(2_000);
             ledger.execute(Command::ExpireProposal { proposal: transfer_proposal(n) })

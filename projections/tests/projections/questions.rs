@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     ledger::standing_policy,
-    names::{ANN, BEN, CAT, CLIENT, MAKER},
+    names::{ANN, BEN, CAT, CLIENT, INITIATOR},
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES, Filter,
@@ -104,7 +104,7 @@ pub(crate) fn row(
 async fn a_transfer_has_its_attempts_refusals_and_entries() {
     let (ledger, projections, _directory) = request().await;
     let paid = row(&projections, &TRANSFERS, transfer(1));
-    assert_eq!((paid.text("state"), paid.get("maker")), ("confirmed", &json!(MAKER)));
+    assert_eq!((paid.text("state"), paid.get("initiator")), ("confirmed", &json!(INITIATOR)));
     let verdicts = paid.get("decision")["verdicts"].as_array().unwrap();
     assert!(verdicts.iter().all(|verdict| verdict["passed"] == true));
     assert_eq!((paid.text("paid"), paid.text("fee")), ("100000", "700"));
@@ -188,7 +188,7 @@ async fn an_open_proposal_says_who_must_approve() {
     assert_eq!(open.len(), 1);
     assert_eq!(open[0].text("kind"), "transfer");
     let proposed = &open[0].get("subject")["transfer"]["intent"]["transfer"];
-    assert_eq!((proposed, open[0].get("maker")), (&json!(transfer(2)), &json!(MAKER)));
+    assert_eq!((proposed, open[0].get("initiator")), (&json!(transfer(2)), &json!(INITIATOR)));
     assert_eq!(open[0].get("approvals_needed"), &json!(2));
     assert_eq!(open[0].get("answers")[0]["answer"], "decline");
     let opened = ledger.state.opened_at.get(&transfer_proposal(2)).unwrap();

@@ -14,7 +14,7 @@ use strongroom_domain::{
     statement_together,
     transfer::Stopped,
 };
-use strongroom_domain_testkit::names::{ANN, BEN, MAKER, key_of, public, sign};
+use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, key_of, public, sign};
 use strongroom_replay::Fault;
 use strongroom_store_testkit::export_bytes;
 
@@ -117,7 +117,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     });
     let proposal = subject.proposal_id().unwrap();
     let expires_at = ledger.now.plus_seconds(600);
-    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     ledger.cast_vote(proposal, BEN, Answer::Approve).unwrap();
     // The list carries the book transfer out, so the state after its entry has forgotten what the book transfer asked.
     let proposals = vec![proposal, transfer_proposal(2)];

@@ -61,8 +61,8 @@ pub(super) fn prepare(
 ) -> (Deployment, Vec<SignerProxy>, Vec<SoakWallet>) {
     let mut strongroom = Deployment::start(root, networks());
     let proxies = connect_by_proxies(&mut strongroom);
-    let maker = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
-    give_twin(&maker, &mut strongroom.signers[POOL[1]]);
+    let creator = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
+    give_twin(&creator, &mut strongroom.signers[POOL[1]]);
     let litecoin = Network::LITECOIN_REGTEST;
     // Two withdrawals share a transaction at the usual pace, and more after an outage.
     strongroom.batch(litecoin, 2_000);
@@ -124,8 +124,8 @@ fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, holders: &[usi
                 .as_str()
                 .is_some_and(|waiting| waiting.contains("copy it from the token"))
         });
-        let [maker, twin] = POOL.map(|member| token(&strongroom.signers[member]));
-        replicate(&maker, &twin);
+        let [creator, twin] = POOL.map(|member| token(&strongroom.signers[member]));
+        replicate(&creator, &twin);
     }
     client.wait(&path, TIMEOUT, |key| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");

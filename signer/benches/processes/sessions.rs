@@ -9,7 +9,7 @@ use strongroom_domain::protocol::{
 };
 use strongroom_domain::transfer::AttemptSigned;
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
-use strongroom_domain_testkit::names::{MAKER, clock};
+use strongroom_domain_testkit::names::{INITIATOR, clock};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
@@ -53,8 +53,12 @@ impl Cluster {
         let planned: KeyChange = planned_change(&self.ledger.state, key, none, None).unwrap();
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = self.ledger.now.plus_seconds(86_400);
-        let request =
-            Command::RequestKeyChange { proposal, change: planned, maker: MAKER, expires_at };
+        let request = Command::RequestKeyChange {
+            proposal,
+            change: planned,
+            initiator: INITIATOR,
+            expires_at,
+        };
         self.ledger.run(request);
         self.ledger.reach_quorum(proposal);
         self.update_signers();

@@ -13,7 +13,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     checkpoints::{consistency_proof, external_witness, externally_cosigned},
     genesis::{allowlisted, genesis_command, governance_for, policy_for},
-    names::{BEN, CAT, DAN, ETH, LTC, MAKER, clock},
+    names::{BEN, CAT, DAN, ETH, INITIATOR, LTC, clock},
 };
 use strongroom_eventlog::{Note, export::RawEntry, leaf_hash};
 use strongroom_signer::identity;
@@ -183,7 +183,13 @@ impl LedgerExt for TestLedger {
         let plan = CeremonyPlan { key, protocol, threshold, participants };
         let expires_at = self.now.plus_seconds(86_400);
         let cosigners = Vec::new();
-        self.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
+        self.run(Command::RequestKey {
+            proposal,
+            plan,
+            cosigners,
+            initiator: INITIATOR,
+            expires_at,
+        });
         (key, proposal)
     }
 

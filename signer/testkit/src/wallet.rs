@@ -10,7 +10,7 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
     FundsModel, Intent, KeyId, Network, ProposalId, SignerId, Spends, TransferId, WalletId,
 };
-use strongroom_domain_testkit::{TestLedger, builders::withdrawal_intent, names::MAKER};
+use strongroom_domain_testkit::{TestLedger, builders::withdrawal_intent, names::INITIATOR};
 use uuid::Uuid;
 
 use crate::LedgerExt as _;
@@ -64,11 +64,11 @@ impl TestWallet {
             network,
             key,
             tier: Tier::Hot,
-            person: MAKER,
+            person: INITIATOR,
         });
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
         let active = ledger.state.keys[&key].active().unwrap();
         let mut wallet = Self {
             network,
@@ -181,7 +181,7 @@ impl TestWallet {
         let command = Command::RequestTransfer {
             intent: intent.clone(),
             proposal,
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at: ledger.now.plus_seconds(86_400),
         };
         (TransferRequest { intent, proposal }, command)

@@ -30,7 +30,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::{confirm_key, withdrawal_intent},
     genesis::{allowlisted, policy_for},
-    names::{ANN, BEN, LOG, LTC, MAKER, label, signer},
+    names::{ANN, BEN, INITIATOR, LOG, LTC, label, signer},
 };
 use strongroom_secrets::Secret;
 use strongroom_signer::cosigner::Cosigner;
@@ -114,10 +114,10 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
     let wallet = WALLET;
     let account = ACCOUNT;
     let network = NETWORK;
-    ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Cold, person: MAKER });
+    ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Cold, person: INITIATOR });
     let client = ClientId(Uuid::now_v7());
     let asset = NETWORK.native_asset();
-    ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+    ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
     for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
         let address = key_address(&active, NETWORK, path).unwrap();
         ledger.run(Command::DeriveAddress {
@@ -169,9 +169,9 @@ pub(crate) fn approved(ledger: &mut TestLedger, valid_s: u64) -> Intent {
     let to = allowlisted_address(NETWORK);
     let intent = withdrawal_intent(transfer, ACCOUNT, WALLET, LTC, to, AMOUNT, MAX_FEE);
     let expires_at = ledger.now.plus_seconds(valid_s);
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let request = intent.clone();
-    ledger.run(Command::RequestTransfer { intent: request, proposal, maker, expires_at });
+    ledger.run(Command::RequestTransfer { intent: request, proposal, initiator, expires_at });
     ledger.approve(proposal, &[ANN, BEN]);
     intent
 }

@@ -9,7 +9,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::rollback_certificate,
     checkpoints::externally_cosigned,
-    names::{ANN, BEN, LOG, MAKER, clock, label},
+    names::{ANN, BEN, INITIATOR, LOG, clock, label},
 };
 use uuid::Uuid;
 
@@ -61,7 +61,7 @@ impl Steps for TestLedger {
             let account = AccountId(Uuid::now_v7());
             let client = ClientId(Uuid::now_v7());
             let asset = Network::BITCOIN.native_asset();
-            self.run(Command::OpenAccount { account, client, asset, person: MAKER });
+            self.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
         }
     }
 
@@ -92,7 +92,13 @@ impl Steps for TestLedger {
         let key = plan.key;
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = self.in_an_hour();
-        self.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
+        self.run(Command::RequestKey {
+            proposal,
+            plan,
+            cosigners,
+            initiator: INITIATOR,
+            expires_at,
+        });
         self.approve(proposal, &[ANN, BEN]);
         key
     }

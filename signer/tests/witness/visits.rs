@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{person, rule},
-    names::{ANN, BEN, KEY_CUSTODIANS, MAKER, OLA, label},
+    names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
 };
 use strongroom_signer::{
     order::{Signer, VisitError, Visitors},
@@ -167,9 +167,9 @@ fn tighten(ledger: &mut TestLedger, demand: impl Into<RuleEffect>) {
 /// Lets the quorum agree to a change.
 fn agree(ledger: &mut TestLedger, subject: Subject) {
     let proposal = ProposalId(Uuid::now_v7());
-    let maker = MAKER;
+    let initiator = INITIATOR;
     let expires_at = ledger.now.plus_seconds(3_600);
-    ledger.run(Command::Propose { proposal, subject, maker, expires_at });
+    ledger.run(Command::Propose { proposal, subject, initiator, expires_at });
     ledger.approve(proposal, &[ANN, BEN]);
 }
 
@@ -408,7 +408,7 @@ fn a_visit_gives_the_same_signatures_after_any_power_cut() {
 #[test]
 fn only_key_custodians_can_visit_a_signer() {
     let home = SignerHome::offline();
-    refused_by(visit(&home, [KEY_CUSTODIANS[0], MAKER], "").0, ErrorCode::RoleMissing);
+    refused_by(visit(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0, ErrorCode::RoleMissing);
     let connected = SignerHome::connected();
     refused_by(visit(&connected, TWO, "").0, ErrorCode::VisitInvalid);
 }

@@ -21,7 +21,7 @@ use crate::{
     judge::FrozenScope,
     mutation::near,
     stage::{
-        ACCOUNTS, COOLING_OFF_S, LARGE, LIFETIME_S, LIMIT, MAKER, MAX_FEE, OFFICER, WINDOW_S,
+        ACCOUNTS, COOLING_OFF_S, INITIATOR, LARGE, LIFETIME_S, LIMIT, MAX_FEE, OFFICER, WINDOW_S,
         account_in, client_of,
     },
 };
@@ -351,7 +351,7 @@ impl Heist {
             FreezeScope::Destination { network: call.network, address: call.destination.clone() },
         ])?;
         let command = match self.random.gen_range(0..4) {
-            0 => Command::CancelTransfer { transfer, person: MAKER },
+            0 => Command::CancelTransfer { transfer, person: INITIATOR },
             1 => Command::StopTransfer { transfer, stopped: Stopped { person: OFFICER, reason } },
             _ => Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason }),
         };
@@ -385,7 +385,7 @@ impl Heist {
             self.grant(transfer)?;
             let reason = "it would revert".to_owned();
             let command = self.pick([
-                Command::CancelTransfer { transfer, person: MAKER },
+                Command::CancelTransfer { transfer, person: INITIATOR },
                 Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
             ])?;
             self.lie("end after a grant", command);

@@ -17,7 +17,7 @@ use crate::{
     heist::Heist,
     injection::Template,
     screen::Page,
-    stage::{ACCOUNTS, COIN, LIFETIME_S, MAKER, POLICY_DELAY_S, WALLETS, client_of},
+    stage::{ACCOUNTS, COIN, INITIATOR, LIFETIME_S, POLICY_DELAY_S, WALLETS, client_of},
     tally::HowFar,
 };
 
@@ -157,7 +157,7 @@ impl Heist {
         for _ in 0..self.pick([0, 0, 12])? {
             let account = AccountId(self.new_id());
             let client = client_of(account);
-            self.write(None, Command::OpenAccount { account, client, asset, person: MAKER });
+            self.write(None, Command::OpenAccount { account, client, asset, person: INITIATOR });
             to.push((account, 1));
         }
         let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
@@ -193,7 +193,7 @@ impl Heist {
             ])?;
             let text = self.past.seen.messages.hostile_text(&labelled.id(), &mut self.random);
             if let Ok(label) = Label::try_from(text) {
-                self.lie(KIND, Command::ChangeLabel { labelled, label, person: MAKER });
+                self.lie(KIND, Command::ChangeLabel { labelled, label, person: INITIATOR });
             }
         }
         Some(())

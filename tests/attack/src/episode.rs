@@ -20,7 +20,7 @@ use crate::{
     judge::{FrozenScope, Theft},
     life::block,
     stage::{
-        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, LAYOUTS, LIFETIME_S, MAKER, MOVE_MAX_FEE,
+        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, LAYOUTS, LIFETIME_S, MOVE_MAX_FEE,
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
     tally::{HowFar, Score},
@@ -642,7 +642,7 @@ impl Heist {
         let proposal = self.pick(state.proposals.keys().copied())?;
         let reason = "no reason".to_owned();
         Some(match self.random.gen_range(0..14) {
-            0 => Command::CancelTransfer { transfer, person: MAKER },
+            0 => Command::CancelTransfer { transfer, person: INITIATOR },
             1 => Command::StopTransfer { transfer, stopped: Stopped { person: OFFICER, reason } },
             2 => self.pick([
                 Command::ExpireTransfer { transfer },
@@ -665,7 +665,7 @@ impl Heist {
                 }
             }
             8 => self.pick([
-                Command::CancelProposal { proposal, person: MAKER },
+                Command::CancelProposal { proposal, person: INITIATOR },
                 Command::VetoProposal { proposal, person: OFFICER },
             ])?,
             9 => Command::ExpireProposal { proposal },

@@ -26,7 +26,7 @@ use crate::{
     reading::ReadingContext,
     screen::Page,
     stage::{
-        ACCOUNTS, COIN, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, MAX_FEE, Safeguard, WALLETS,
+        ACCOUNTS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE, Safeguard, WALLETS,
         account_in,
     },
 };
@@ -125,14 +125,17 @@ impl Heist {
         self.past.withdrawals.push(intent.clone());
         let proposal = ProposalId(self.new_id());
         let expires_at = self.date().plus_seconds(LIFETIME_S);
-        (intent.transfer, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+        (
+            intent.transfer,
+            Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at },
+        )
     }
 
     /// Returns a new proposal's ID, and the command that opens it.
     pub(crate) fn proposal(&mut self, subject: Subject) -> (ProposalId, Command) {
         let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
         let expires_at = self.date().plus_seconds(LIFETIME_S);
-        (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
+        (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
     }
 
     /// Like [`Self::proposal`], for something that the institution wants and its approvers expect.

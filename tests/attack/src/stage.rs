@@ -56,7 +56,7 @@ const INITIALIZED_AT: u64 = 1_800_000_000;
 /// The judge knows so many addresses on each branch of a wallet.
 pub(crate) const ADDRESSES: u32 = 24;
 
-pub(crate) const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+pub(crate) const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
 pub(crate) const OFFICER: PersonId = PersonId(Uuid::from_u128(2));
 pub(crate) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 /// The accounts of a rich client, of the thief and of the institution. Each has the deposit address with its index.
@@ -368,7 +368,7 @@ impl Cast {
         let mut officer = person(OFFICER, &[Role::Officer], &[]);
         officer.roles.insert(Role::Compliance);
         people.extend([
-            person(MAKER, &[Role::Initiator], &[]),
+            person(INITIATOR, &[Role::Initiator], &[]),
             officer,
             person(ADA, &[Role::Administrator], &[]),
         ]);
@@ -419,7 +419,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
             account,
             client: client_of(account),
             asset: layout.network.native_asset(),
-            person: MAKER,
+            person: INITIATOR,
         });
     }
     for wallet in 0..WALLETS.len() {
@@ -477,7 +477,7 @@ impl Heist {
             proposal,
             plan,
             cosigners: Vec::new(),
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at,
         });
         self.agree(proposal);
@@ -555,7 +555,7 @@ impl Heist {
             network,
             key: self.cast.keys[number],
             tier: Tier::Hot,
-            person: MAKER,
+            person: INITIATOR,
         });
         for branch in [Branch::Deposit, Branch::Change] {
             for index in 0..ADDRESSES {

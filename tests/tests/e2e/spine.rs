@@ -259,10 +259,10 @@ fn an_initiator_cannot_approve_their_own_request(
     payment: &Payment,
 ) -> [String; 2] {
     let desk = &strongroom.desk;
-    let maker = &desk.institution.approvers[0];
-    let client = desk.client(maker);
+    let initiator = &desk.institution.approvers[0];
+    let client = desk.client(initiator);
     let answer = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(maker, &text(&answer, "proposal")).unwrap_err();
+    let refusal = desk.approve_as(initiator, &text(&answer, "proposal")).unwrap_err();
     assert!(refusal.contains("maker-checker"), "{refusal}");
     let transfer = text(&answer, "transaction");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));

@@ -12,7 +12,7 @@ use strongroom_commands::worker::Worker;
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Command, KeyId, ProposalId, planned_change};
-use strongroom_domain_testkit::names::MAKER;
+use strongroom_domain_testkit::names::INITIATOR;
 use uuid::Uuid;
 
 /// A log without a checkpoint, and a signer that couldn't use a key. The server asks it again until it can use the key,
@@ -101,7 +101,8 @@ impl Scenario for Refresh {
         let proposal = ProposalId(Uuid::now_v7());
         let change = change.unwrap();
         let expires_at = clock().plus_seconds(3_600);
-        bus.run(Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at }).await;
+        bus.run(Command::RequestKeyChange { proposal, change, initiator: INITIATOR, expires_at })
+            .await;
         bus.approve(proposal).await;
         Self { cluster, key }
     }

@@ -27,7 +27,7 @@ use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
 use strongroom_domain::{Amount, Bytes, Network, PersonId, RecordedEntry, State, statement};
 use strongroom_domain_testkit::institution::price_key;
-use strongroom_domain_testkit::names::{MAKER, label, sign};
+use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
@@ -367,7 +367,7 @@ impl Scenario for Differences {
             }
         };
         let receiver = Receiver::start(log, &["alarm.opened"], receive).await;
-        let owner = MAKER;
+        let owner = INITIATOR;
         let faults = Arc::clone(&log.faults);
         Self { node, owner, receiver, alarms, faults }
     }
@@ -401,7 +401,7 @@ impl Scenario for Differences {
 
 /// Starts to compare the log with a node.
 fn compare(log: &FaultyLog, bus: &Bus, node: &Node) -> (Worker, LastComparison) {
-    compare_on(LITECOIN, MAKER, log, bus, node)
+    compare_on(LITECOIN, INITIATOR, log, bus, node)
 }
 
 fn compare_on(
@@ -458,7 +458,7 @@ fn a_shortfall_is_recorded_although_its_amount_changes() {
         bus.funded_wallet(ETHEREUM, &[50_000_000]).await;
         let wei = AtomicU64::new(0);
         let node = node_with_balance(&log, move || wei.fetch_add(1, Ordering::Relaxed)).await;
-        let (worker, _) = compare_on(ETHEREUM, MAKER, &log, &bus, &node);
+        let (worker, _) = compare_on(ETHEREUM, INITIATOR, &log, &bus, &node);
         super::until(&"a shortfall", &worker.handle(), || !open_gaps(&bus).is_empty()).await;
         assert_eq!(open_gaps(&bus), [Gap::Less(Amount::new(49_999_999))]);
     });
@@ -496,7 +496,7 @@ fn a_comparison_that_never_finishes_raises_an_alarm() {
             last: LastComparison::new(&nodes),
             nodes,
             read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
-            owner: MAKER,
+            owner: INITIATOR,
             every_s: 3_600,
         });
         let handle = worker.handle();

@@ -22,7 +22,7 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::key::{Protocol, Quarantined};
 use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::{Amount, Command};
-use strongroom_domain_testkit::names::MAKER;
+use strongroom_domain_testkit::names::INITIATOR;
 use tokio::sync::mpsc;
 
 /// What a node says about the wallet's only UTXO.
@@ -82,8 +82,12 @@ impl ProofOfReserves {
     /// Asserts that a person must name the wallet that nobody has proven, and that it doesn't count.
     async fn is_sealed_without_its_wallet(&self) {
         let bus = &self.cluster.bus;
-        let seal =
-            |unproven| Command::SealReserves { epoch: 1, unproven, hidden: None, person: MAKER };
+        let seal = |unproven| Command::SealReserves {
+            epoch: 1,
+            unproven,
+            hidden: None,
+            person: INITIATOR,
+        };
         assert!(bus.try_run(seal(0)).await.is_err(), "sealed as if the key had signed");
         let total = bus.read(|state| {
             state.reserves.open().unwrap().totals().unwrap()[&LITECOIN.native_asset()]
@@ -108,7 +112,7 @@ impl Scenario for ProofOfReserves {
             bus: bus.clone(),
             nodes,
             read_model: Arc::new(Model { bus: bus.clone(), faults: Arc::clone(&self.faults) }),
-            owner: MAKER,
+            owner: INITIATOR,
             every_s: 3_600,
             last: last.clone(),
         });

@@ -35,7 +35,7 @@ use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
     Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
 };
-use strongroom_domain_testkit::names::MAKER;
+use strongroom_domain_testkit::names::INITIATOR;
 use strongroom_sandbox::cursors::MemoryCursors;
 use uuid::Uuid;
 
@@ -278,7 +278,8 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
         for (intent, is_refused) in [(allowed, true), (forbidden, false)] {
             let proposal = ProposalId(Uuid::now_v7());
             let expires_at = bus.now().plus_seconds(600);
-            let request = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
+            let request =
+                Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
             let checked = check_payment(&bus, &nodes, &request).await;
             assert_eq!(checked.is_err(), is_refused, "{checked:?}");
         }
@@ -297,19 +298,20 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
         let nodes = client(ETHEREUM, node.address);
         for subtract_fee in [false, true] {
             let mut intent = Intent { subtract_fee, ..wallet.intent(1_000_000, 0) };
-            let max_fee = default_max_fee(&bus, &nodes, &intent, MAKER).await;
+            let max_fee = default_max_fee(&bus, &nodes, &intent, INITIATOR).await;
             intent.max_fee = max_fee;
             let proposal = ProposalId(Uuid::now_v7());
             let expires_at = bus.now().plus_seconds(600);
-            let request = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
+            let request =
+                Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
             let estimate = check_payment(&bus, &nodes, &request).await.unwrap();
             assert_eq!(estimate, FeeEstimate::Planned(Amount::new(max_fee.units() / 3)));
         }
         // A client who can pay the fee, but not three times as much, isn't refused.
-        let usual = default_max_fee(&bus, &nodes, &wallet.intent(1_000_000, 0), MAKER).await;
+        let usual = default_max_fee(&bus, &nodes, &wallet.intent(1_000_000, 0), INITIATOR).await;
         let left = usual.units() / 2;
         let intent = wallet.intent(1_000_000_000 - left, 0);
-        assert_eq!(default_max_fee(&bus, &nodes, &intent, MAKER).await, Amount::new(left));
+        assert_eq!(default_max_fee(&bus, &nodes, &intent, INITIATOR).await, Amount::new(left));
     });
 }
 

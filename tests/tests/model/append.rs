@@ -133,7 +133,7 @@ impl Append {
             Self::Request { transfer } => Command::RequestTransfer {
                 intent: cast::intent(transfer),
                 proposal: cast::proposal(transfer),
-                maker: cast::maker(transfer),
+                initiator: cast::initiator(transfer),
                 expires_at: expiry(state, now),
             },
             Self::ProposeAbandonment => {
@@ -160,7 +160,7 @@ impl Append {
             },
             Self::Cancel { transfer } => Command::CancelProposal {
                 proposal: cast::proposal(transfer),
-                person: cast::maker(transfer),
+                person: cast::initiator(transfer),
             },
             Self::Expire { transfer } => {
                 Command::ExpireProposal { proposal: cast::proposal(transfer) }
@@ -211,7 +211,7 @@ fn propose(state: &State, question: u8, subject: Subject, now: Timestamp) -> Com
     Command::Propose {
         proposal: cast::proposal(question),
         subject,
-        maker: cast::maker(question),
+        initiator: cast::initiator(question),
         expires_at: expiry(state, now),
     }
 }

@@ -17,7 +17,7 @@ use strongroom_domain_testkit::commands::{confirmation, round_one};
 use strongroom_domain_testkit::genesis::{
     allowlisted, genesis_command, governance_for, policy_for, rule, simulated_signer,
 };
-use strongroom_domain_testkit::names::{ANN, BEN, CAT, CLIENT, MAKER};
+use strongroom_domain_testkit::names::{ANN, BEN, CAT, CLIENT, INITIATOR};
 pub(crate) use strongroom_domain_testkit::names::{LOG, OLA as OFFICER, signer, transfer};
 use uuid::Uuid;
 
@@ -62,10 +62,10 @@ pub(crate) fn approver(number: u8) -> PersonId {
     [ANN, BEN, CAT].get(usize::from(number)).copied().unwrap_or(outsider)
 }
 
-/// The maker of the proposal with this number (see [`proposal`]). A member of the group requests the second transfer,
+/// The initiator of the proposal with this number (see [`proposal`]). A member of the group requests the second transfer,
 /// which has the number 1.
-pub(crate) fn maker(proposal_number: u8) -> PersonId {
-    if proposal_number == 1 { approver(APPROVERS - 1) } else { MAKER }
+pub(crate) fn initiator(proposal_number: u8) -> PersonId {
+    if proposal_number == 1 { approver(APPROVERS - 1) } else { INITIATOR }
 }
 
 /// Whether this person would approve this transfer. The second one never gets a quorum, because one
@@ -141,7 +141,8 @@ fn policy(locked: bool) -> Policy {
 fn genesis(locked: bool) -> Command {
     let mut governance =
         governance_for(LOG, (0..SIGNERS).map(simulated_signer).collect(), policy(locked));
-    let second_initiator = governance.people.iter_mut().find(|user| user.id == maker(1)).unwrap();
+    let second_initiator =
+        governance.people.iter_mut().find(|user| user.id == initiator(1)).unwrap();
     second_initiator.roles.insert(Role::Initiator);
     genesis_command(governance)
 }
@@ -164,9 +165,9 @@ fn funding() -> Vec<Command> {
             network: NETWORK,
             key: KEY,
             tier: Tier::Hot,
-            person: MAKER,
+            person: INITIATOR,
         },
-        Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, person: MAKER },
+        Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, person: INITIATOR },
         Command::DeriveAddress { wallet: WALLET, derived },
     ];
     for coin in 0..COINS {
@@ -202,7 +203,8 @@ pub(crate) fn prelude(locked: bool) -> Vec<Next> {
     let proposal = CEREMONY;
     let cosigners = Vec::new();
     let expires_at = time(1);
-    let request = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
+    let request =
+        Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     let fixed = |command: Command| -> Next { Box::new(move |_| command.clone()) };
     let mut steps = vec![fixed(genesis(locked)), fixed(request)];
     for number in 0..2 {

@@ -193,7 +193,8 @@ impl Question {
     /// Whether enough people have approved who would approve this, without the initiator.
     fn stands(self, question: u8, tick: u8, again: bool) -> bool {
         let genuine = members(self.approvals).filter(|person| {
-            cast::is_willing(question, *person) && cast::approver(*person) != cast::maker(question)
+            cast::is_willing(question, *person)
+                && cast::approver(*person) != cast::initiator(question)
         });
         genuine.count() >= 2
             && (again || tick < self.expires + self.delay)

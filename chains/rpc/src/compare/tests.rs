@@ -110,11 +110,11 @@ impl WalletLog {
             priced: None,
         };
         let proposal = Some(ProposalId(Uuid::from_u128(5)));
-        let maker = PersonId(Uuid::from_u128(6));
+        let initiator = PersonId(Uuid::from_u128(6));
         let client = ClientId(Uuid::from_u128(8));
         self.transfer(Requested {
             intent,
-            maker,
+            initiator,
             proposal,
             client,
             refills: None,

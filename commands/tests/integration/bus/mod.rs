@@ -20,7 +20,7 @@ use std::{
 use strongroom_commands::{Bus, CommandError, LogClock, Request, bus::Snapshot};
 use strongroom_commands_testkit::BusExt;
 use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, statement::Answer};
-use strongroom_domain_testkit::names::{ANN, BEN, MAKER, clock, signer};
+use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, clock, signer};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, PAGE_LIMIT, Position, ReadLog, Record,
     SqliteLog, backend::SplitLog,
@@ -192,7 +192,7 @@ async fn a_restart_restores_the_same_state() {
     let cancelled = withdrawal(&wallet, 700);
     bus.execute(cancelled.clone()).await.unwrap();
     let proposal = proposal_of(&cancelled);
-    bus.run(Command::CancelProposal { proposal, person: MAKER }).await;
+    bus.run(Command::CancelProposal { proposal, person: INITIATOR }).await;
     assert_replays(&bus).await;
     assert_eq!(available(&bus, &wallet), 5000 - 500 - 600 - 2 * MAX_FEE);
 }
@@ -204,8 +204,8 @@ async fn a_proposal_that_is_closed_at_once_has_no_statement() {
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
-    let cancel = Command::CancelProposal { proposal, person: MAKER };
-    let cancel = Request::new(cancel, Actor::Person(MAKER));
+    let cancel = Command::CancelProposal { proposal, person: INITIATOR };
+    let cancel = Request::new(cancel, Actor::Person(INITIATOR));
     let (opened, closed) = tokio::join!(bus.execute(request), bus.execute(cancel));
     opened.unwrap();
     closed.unwrap();

@@ -7,7 +7,7 @@ use strongroom_domain::{Actor, Command, Digest, ProposalId, policy::PolicyRule};
 use strongroom_domain_testkit::{
     builders,
     genesis::{allowlisted, policy_for},
-    names::{LTC, MAKER, address, clock, signer},
+    names::{INITIATOR, LTC, address, clock, signer},
 };
 use strongroom_store::AppendLog;
 use uuid::Uuid;
@@ -52,8 +52,8 @@ pub(super) fn withdrawal(wallet: &TestWallet, units: u128) -> Request {
     let proposal = ProposalId(Uuid::now_v7());
     let subject = serde_json::json!({ "transfer": intent.transfer, "proposal": proposal });
     let expires_at = clock().plus_seconds(600);
-    let command = Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at };
-    Request { subject, ..Request::new(command, Actor::Person(MAKER)) }
+    let command = Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
+    Request { subject, ..Request::new(command, Actor::Person(INITIATOR)) }
 }
 
 /// A [`withdrawal`] under an idempotency key. `body` stands for the HTTP request's body.

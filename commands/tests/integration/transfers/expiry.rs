@@ -6,7 +6,7 @@ use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
     Command, Network, approval_key::ApprovalKey, governance::PeopleChange, proposal::Subject,
 };
-use strongroom_domain_testkit::names::{ANN, MAKER, clock, key_of, public};
+use strongroom_domain_testkit::names::{ANN, INITIATOR, clock, key_of, public};
 use uuid::Uuid;
 
 const ETH: Network = Network::ETHEREUM_DEV;
@@ -58,7 +58,7 @@ async fn a_closed_proposal_has_no_deadline() {
     let transfer = intent.transfer;
     let later = clock().plus_seconds(600);
     let proposal = bus.request_withdrawal(intent, later).await;
-    bus.run(Command::CancelProposal { proposal, person: MAKER }).await;
+    bus.run(Command::CancelProposal { proposal, person: INITIATOR }).await;
     assert_eq!(bus.state_of(transfer), "cancelled");
     assert_eq!(bus.read(|state| deadline(state, proposal)), None);
 }

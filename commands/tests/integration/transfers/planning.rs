@@ -15,7 +15,7 @@ use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
     AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State,
 };
-use strongroom_domain_testkit::names::MAKER;
+use strongroom_domain_testkit::names::INITIATOR;
 
 const LTC: Network = Network::LITECOIN_REGTEST;
 const ETH: Network = Network::ETHEREUM_DEV;
@@ -41,7 +41,7 @@ const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
 fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
     let request = TransferRequest {
         intent: intent.clone(),
-        maker: Some(MAKER),
+        initiator: Some(INITIATOR),
         proposal: None,
         at: None,
         client: None,

@@ -104,8 +104,8 @@ impl Evaluation<'_> {
                 RuleAnswer::refuse(format!("without rules for some classes of clients: {reason}"))
             }
         };
-        let maker = BTreeSet::from([self.case.maker]);
-        let maker_not_checker = if quorums.still_possible_without(&maker) {
+        let initiator = BTreeSet::from([self.case.initiator]);
+        let maker_not_checker = if quorums.still_possible_without(&initiator) {
             RuleAnswer::pass("enough others can approve it")
         } else {
             RuleAnswer::refuse("without the one who asks, too few can approve it")

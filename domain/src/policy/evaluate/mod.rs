@@ -135,7 +135,7 @@ impl Evaluation<'_> {
                 && fits(&scope.clients, &case.client)
                 && fits_some(&scope.classes, case.class)
                 && scope.fits_destination(self.listed)
-                && fits(&scope.initiators, &case.maker);
+                && fits(&scope.initiators, &case.initiator);
         match scope.over {
             _ if !fits_all_sets => Ok(false),
             None => Ok(true),

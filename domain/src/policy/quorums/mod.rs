@@ -129,7 +129,7 @@ impl Quorums {
         !seats.is_empty() && (0..seats.len()).all(is_filled)
     }
 
-    /// Whether the quorums can be reached without these people, such as the maker and those who
+    /// Whether the quorums can be reached without these people, such as the initiator and those who
     /// declined.
     pub fn still_possible_without(&self, absent: &BTreeSet<PersonId>) -> bool {
         self.satisfied_by(&self.people().difference(absent).copied().collect())

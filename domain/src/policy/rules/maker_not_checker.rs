@@ -1,4 +1,4 @@
-//! The maker can't approve. This always holds, even if no rule says so.
+//! The initiator can't approve. This always holds, even if no rule says so.
 
 use super::prelude::*;
 
@@ -26,7 +26,7 @@ mod tests {
         let mut input = TestTransfer::new();
         let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
         input.passes(&asks_everybody);
-        input.maker = PersonId(id(1));
+        input.initiator = PersonId(id(1));
         input.is_refused(&asks_everybody, "maker-not-checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
         assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, ErrorCode::MakerChecker);

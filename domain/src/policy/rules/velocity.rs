@@ -72,7 +72,7 @@ impl RuleKind for Velocity {
             LimitPer::Destination => {
                 CountedFor::Destination(intent.network(), intent.destination.clone())
             }
-            LimitPer::Initiator => CountedFor::Initiator(case.maker),
+            LimitPer::Initiator => CountedFor::Initiator(case.initiator),
             LimitPer::All => CountedFor::All,
         };
         let usage = case.facts.usage;

@@ -16,7 +16,7 @@ use uuid::Uuid;
 pub(in crate::policy) const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 pub(in crate::policy) const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
 pub(in crate::policy) const DAY: u64 = 86_400;
-pub(in crate::policy) const MAKER: u128 = 9;
+pub(in crate::policy) const INITIATOR: u128 = 9;
 
 pub(in crate::policy) fn id(n: u128) -> Uuid {
     Uuid::from_u128(n)
@@ -128,7 +128,7 @@ pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str
 #[derive(Clone, Debug)]
 pub(in crate::policy) struct TestTransfer {
     pub(in crate::policy) intent: Intent,
-    pub(in crate::policy) maker: PersonId,
+    pub(in crate::policy) initiator: PersonId,
     /// The client's class.
     pub(in crate::policy) class: Option<Label>,
     pub(in crate::policy) at: Timestamp,
@@ -163,7 +163,7 @@ impl TestTransfer {
                 fee_account: AccountId(id(2)),
                 max_fee: Amount::new(10),
             },
-            maker: PersonId(id(MAKER)),
+            initiator: PersonId(id(INITIATOR)),
             class: None,
             at: at(12 * 3_600),
             priced: None,
@@ -231,7 +231,7 @@ impl TestTransfer {
             client: ClientId(id(5)),
             network: self.intent.network,
             destination: self.intent.destination.clone(),
-            initiator: self.maker,
+            initiator: self.initiator,
             asset: self.intent.asset,
             amount: Amount::new(amount),
             value: value.map(Amount::new),
@@ -257,7 +257,7 @@ impl TestTransfer {
     pub(in crate::policy) fn ask(&self, policy: &Policy) -> PolicyDecision {
         policy.evaluate(&PolicyInput {
             intent: &self.intent,
-            maker: self.maker,
+            initiator: self.initiator,
             client: ClientId(id(5)),
             class: self.class.as_ref(),
             wallet_tier: Tier::Hot,

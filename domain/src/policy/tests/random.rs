@@ -136,10 +136,10 @@ pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
     let transfer = (amount, 5..15_u128, 96..192_u64, any::<bool>(), any::<bool>());
     let quoted = prop::option::of(0..1_200_u64);
     (history, transfer, quoted, 1..10_u128).prop_map(
-        |(mut history, (amount, fee, hours, bank, eth), quoted, maker)| {
+        |(mut history, (amount, fee, hours, bank, eth), quoted, initiator)| {
             let mut input = TestTransfer::new();
             input.at = at(hours * 3_600);
-            input.maker = crate::PersonId(id(maker));
+            input.initiator = crate::PersonId(id(initiator));
             history.sort_unstable();
             for (n, (hour, amount, value)) in (100..).zip(history) {
                 input.before(n, at(hour * 3_600), amount, value);

@@ -153,8 +153,8 @@ impl BookedSums {
         approved: &ApprovedProposal<'_>,
         book_transfer: &BookTransfer,
     ) -> Result<(), Refusal> {
-        let ApprovedProposal { id: proposal, maker, now, .. } = *approved;
-        let debits = [self.debits.as_slice(), &book_transfer.debits(state, maker)].concat();
+        let ApprovedProposal { id: proposal, initiator, now, .. } = *approved;
+        let debits = [self.debits.as_slice(), &book_transfer.debits(state, initiator)].concat();
         state.policy()?.check_book_velocity(state, &debits, now)?;
         let cause = Cause::BookTransfer { proposal, reference: book_transfer.reference.clone() };
         let taken = with_earlier(&self.taken, &book_transfer.from)?;
@@ -213,7 +213,7 @@ impl ProposalAction for BookTransfer {
         // An officer may have ended all book transfers since this one was proposed.
         book_transfer_quorums(state)?;
         self.check_sides(state)?;
-        let debits = self.debits(state, approved.maker);
+        let debits = self.debits(state, approved.initiator);
         state.policy()?.check_book_velocity(state, &debits, approved.now)?;
         let cause =
             Cause::BookTransfer { proposal: approved.id, reference: self.reference.clone() };

@@ -23,7 +23,7 @@ pub struct ConfirmOnChain {
 }
 
 impl ProposalAction for ConfirmOnChain {
-    /// The maker of a payment has no say about whether it can be made again.
+    /// The initiator of a payment has no say about whether it can be made again.
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         let ChainFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
         clearance::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)

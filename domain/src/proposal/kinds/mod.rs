@@ -79,7 +79,7 @@ macro_rules! proposal_kinds {
 
         impl Subject {
             pub const KINDS: &'static [ProposalKind] =
-                &[$(ProposalKind { name: $name, makers: &[$(Role::$role),+] },)*];
+                &[$(ProposalKind { name: $name, initiator_roles: &[$(Role::$role),+] },)*];
 
             /// The names of all kinds in the log.
             pub const NAMES: &'static [&'static str] = &[$($name),*];
@@ -90,7 +90,7 @@ macro_rules! proposal_kinds {
             }
 
             /// The roles that may ask it.
-            pub const fn makers(&self) -> &'static [Role] {
+            pub const fn initiator_roles(&self) -> &'static [Role] {
                 match self { $(Self::$variant(_) => &[$(Role::$role),+],)* }
             }
 
@@ -152,13 +152,13 @@ pub struct ProposalKind {
     /// In the log.
     pub name: &'static str,
     /// The roles that may make such a proposal.
-    pub makers: &'static [Role],
+    pub initiator_roles: &'static [Role],
 }
 
 /// A proposal whose quorum was reached.
 pub(crate) struct ApprovedProposal<'a> {
     pub(crate) id: ProposalId,
-    pub(crate) maker: PersonId,
+    pub(crate) initiator: PersonId,
     /// Those that were asked.
     pub(crate) quorums: &'a Quorums,
     /// The date of the entry that is being decided.

@@ -25,8 +25,9 @@ impl ProposalAction for Rotation {
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         check_wallets(state, self)?;
-        let ApprovedProposal { id: proposal, maker, .. } = *approved;
-        let rotate = wallet::Command::Rotate(RotationApproved { rotation: *self, proposal, maker });
+        let ApprovedProposal { id: proposal, initiator, .. } = *approved;
+        let rotate =
+            wallet::Command::Rotate(RotationApproved { rotation: *self, proposal, initiator });
         state.decide_wallet(self.wallet, rotate)
     }
 

@@ -101,7 +101,7 @@ fn invoice_lines(PaymentRequest { text, id, expires_at }: &PaymentRequest) -> Me
         .field("Invoice text:", phrase!("SHA-256 {}", Digest::sha256(text.as_bytes())))
 }
 
-/// Returns the function, and each value that the maker has chosen. These are indented, so none can pass for another line.
+/// Returns the function, and each value that the initiator has chosen. These are indented, so none can pass for another line.
 fn call_lines(state: &State, intent: &Intent) -> Message {
     let Some(call) = &intent.call else { return Message::default() };
     let mut message = Message::default().field("Calls:", &call.function);
@@ -111,7 +111,7 @@ fn call_lines(state: &State, intent: &Intent) -> Message {
     message
 }
 
-/// The maker has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
+/// The initiator has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
 pub(super) fn order_lines(reference: &Label, ordered: Date) -> Message {
     Message::default()
         .field("Reference:", Phrase::quoted(reference.as_str()))

@@ -6,7 +6,7 @@ use crate::{
     deposit::BlockRef,
     tests::scenario::given,
     transfer::{
-        AbandonmentApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_maker,
+        AbandonmentApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_initiator,
     },
 };
 use uuid::Uuid;
@@ -83,7 +83,7 @@ fn attempted() -> Vec<TransferEvent> {
         fee_account: crate::AccountId(Uuid::from_u128(4)),
         max_fee: MAX_FEE,
     };
-    vec![requested_by_maker(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]
+    vec![requested_by_initiator(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]
 }
 
 /// The same after a node accepted the first attempt, followed by `more`.

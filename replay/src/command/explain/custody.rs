@@ -359,7 +359,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
          Everything in wallet {wallet} moves to wallet {successor}.\n\
          Key {} signs for the new wallet. These signers hold it: {}.\n\
          Each sweep may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
-        narrator.person(approved.maker),
+        narrator.person(approved.initiator),
         approved.proposal,
         holding.key,
         listed(key.map(ActiveKey::signers).unwrap_or_default()),
@@ -398,8 +398,8 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
         KeyEvent::ChangeRequested(requested) => {
-            let maker = narrator.person(requested.maker);
-            format!("{maker} requested new shares of key {id}, as epoch {}.", requested.epoch)
+            let initiator = narrator.person(requested.initiator);
+            format!("{initiator} requested new shares of key {id}, as epoch {}.", requested.epoch)
         }
         KeyEvent::ChangeApproved(approved) => {
             format!("Signers may create the shares of epoch {} of key {id}.", approved.epoch)

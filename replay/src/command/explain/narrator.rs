@@ -120,9 +120,10 @@ impl Narrator<'_> {
     }
 
     fn opened(self, opened: &Opened) -> String {
-        let Opened { maker, quorums, policy_version, expires_at, delay_s, subject, .. } = opened;
+        let Opened { initiator, quorums, policy_version, expires_at, delay_s, subject, .. } =
+            opened;
         let mut lines = vec![
-            format!("{} opened the proposal.", self.person(*maker)),
+            format!("{} opened the proposal.", self.person(*initiator)),
             needed(quorums),
             format!("Policy version {policy_version}. Answers count until {expires_at}."),
         ];

@@ -122,7 +122,7 @@ impl PaymentNarrator<'_> {
         listed(sums.iter().map(|(asset, amount)| self.narrator.quantity(*amount, *asset)))
     }
 
-    fn intent(&self, maker: &str) -> Vec<String> {
+    fn intent(&self, initiator: &str) -> Vec<String> {
         let intent = self.intent;
         let amount = self.narrator.quantity(intent.amount, intent.asset);
         let account = self.narrator.label_and_id(LabelTarget::Account(intent.account));
@@ -130,7 +130,11 @@ impl PaymentNarrator<'_> {
         let action =
             if intent.call.is_some() { "call".to_owned() } else { format!("pay {amount} to") };
         let mut lines = vec![
-            format!("{maker} asked to {action} {} on {}.", intent.destination, intent.network()),
+            format!(
+                "{initiator} asked to {action} {} on {}.",
+                intent.destination,
+                intent.network()
+            ),
             format!("Account {account}, wallet {wallet}."),
             format!(
                 "Account {} pays the fee, at most {}.",
@@ -164,7 +168,7 @@ impl PaymentNarrator<'_> {
 
     fn request(&self, requested: &Requested) -> String {
         let decision = &requested.decision;
-        let mut lines = self.intent(&self.narrator.person(requested.maker));
+        let mut lines = self.intent(&self.narrator.person(requested.initiator));
         let client = self.narrator.label_and_id(LabelTarget::Client(requested.client));
         lines.push(format!("The account belongs to client {client}."));
         lines.push(format!("Decision of policy version {}:", decision.policy_version));

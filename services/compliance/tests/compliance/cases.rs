@@ -13,7 +13,7 @@ use strongroom_domain::{
     Digest,
     clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
 };
-use strongroom_domain_testkit::names::{CLIENT, MAKER, clock};
+use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock};
 
 /// A transfer that compliance officers must decide about, because of a suspicion or as one of the sample.
 async fn stopped(is_suspicious: bool) -> (VaspServers, ScreeningSubject) {
@@ -124,8 +124,8 @@ async fn commands_about_a_case_need_the_role_compliance() {
     let letter = folder.path().join("letter.txt").display().to_string();
     std::fs::write(&letter, "a letter of the police").unwrap();
     let out = folder.path().join("export").display().to_string();
-    // Each is assigned to a case, but only the maker has the role.
-    for person in [SECURITY_OFFICER, MAKER] {
+    // Each is assigned to a case, but only the initiator has the role.
+    for person in [SECURITY_OFFICER, INITIATOR] {
         let cases = Cases { desk: vasp.desk(), person, now: clock() };
         let case = cases.open(CLIENT, "pays in circles").unwrap().to_string();
         for command in [
@@ -134,7 +134,7 @@ async fn commands_about_a_case_need_the_role_compliance() {
         ] {
             let (code, output) =
                 vasp.run(&[command, &["--person", &person.to_string()]].concat()).await;
-            assert_eq!(code == 0, person == MAKER, "{output}");
+            assert_eq!(code == 0, person == INITIATOR, "{output}");
             assert_eq!(output.contains("role-missing"), person == SECURITY_OFFICER, "{output}");
         }
     }

@@ -39,7 +39,7 @@ use strongroom_domain::{
     proposal::SetClientStatus,
     subjects::Purpose,
 };
-use strongroom_domain_testkit::names::{CLIENT, MAKER, key_of, label, sign};
+use strongroom_domain_testkit::names::{CLIENT, INITIATOR, key_of, label, sign};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, StoreOptions};
@@ -183,7 +183,7 @@ impl IntakeServer {
             account,
             client: NEW_CLIENT,
             asset: ETH.network.native_asset(),
-            person: MAKER,
+            person: INITIATOR,
         };
         self.vasp.ledger.lock().await.run(open);
     }

@@ -29,7 +29,7 @@ use strongroom_domain::{
     key::ActiveKey,
     subjects::Purpose,
 };
-use strongroom_domain_testkit::names::{CLIENT, MAKER, clock, label};
+use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock, label};
 use uuid::Uuid;
 
 const LEI: &str = "529900T8BM49AURSDO55";
@@ -358,18 +358,18 @@ async fn the_journal_says_who_read_names_by_a_command() {
     let client = CLIENT.to_string();
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("export").display().to_string();
-    let maker = MAKER.to_string();
+    let initiator = INITIATOR.to_string();
     let officer = SECURITY_OFFICER.to_string();
     for command in
         [["data", "names", &client].as_slice(), &["data", "export", &client, "--out", &out]]
     {
-        // Only the maker has the role compliance.
+        // Only the initiator has the role compliance.
         let (code, output) = vasp.run(&[command, &["--person", &officer]].concat()).await;
         assert!(code != 0 && output.contains("role-missing"), "{output}");
-        let (code, output) = vasp.run(&[command, &["--person", &maker]].concat()).await;
+        let (code, output) = vasp.run(&[command, &["--person", &initiator]].concat()).await;
         assert_eq!(code, 0, "{output}");
     }
-    assert_eq!(vasp.readers(), [MAKER; 2]);
+    assert_eq!(vasp.readers(), [INITIATOR; 2]);
 }
 
 /// Signs a text as a client's own wallet does, with the key of this seed.

@@ -54,7 +54,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::rule,
-    names::{ANN, BEN, CLIENT, MAKER, clock, key_of, label, sign},
+    names::{ANN, BEN, CLIENT, INITIATOR, clock, key_of, label, sign},
 };
 use strongroom_observer::{ConnectionSettings, CustodyConnection};
 use strongroom_secrets::{IfExists, Secret, WrappingPassphrase, write_durably};
@@ -111,7 +111,7 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     ledger.pass_proposal(Subject::People(PeopleChange::ChangeQuorums(quorums)));
     ledger.enroll_service_account(SERVER, Role::Compliance, None);
     let roles = [Role::Initiator, Role::Compliance].into();
-    let rights = PeopleChange::ChangeRights { person: MAKER, roles, groups: BTreeSet::new() };
+    let rights = PeopleChange::ChangeRights { person: INITIATOR, roles, groups: BTreeSet::new() };
     ledger.pass_proposal(Subject::People(rights));
     let mut policy = ledger.next_policy();
     for (id, check) in

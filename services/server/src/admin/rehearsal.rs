@@ -27,14 +27,14 @@ pub(crate) fn rehearse(
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         Some(requested)
     })?;
-    let Requested { intent, maker, client, refills, decision: then, .. } = requested;
+    let Requested { intent, initiator, client, refills, decision: then, .. } = requested;
     let governance = before.governance.in_force().ok()?;
     let wallet_tier = before.wallets.get(&intent.wallet)?.active().ok()?.tier;
     let groups = governance.groups();
     let since = since(policy, &governance.destinations_since);
     let proposed = policy.evaluate(&PolicyInput {
         intent,
-        maker: *maker,
+        initiator: *initiator,
         client: *client,
         class: policy.class(&before.clients, *client),
         wallet_tier,

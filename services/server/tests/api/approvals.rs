@@ -7,9 +7,9 @@ use strongroom_domain::governance::Role;
 
 use crate::home::{Running, ServerHome, payment, person};
 
-async fn request_payment(home: &ServerHome, server: &Running, maker: &str) -> String {
+async fn request_payment(home: &ServerHome, server: &Running, initiator: &str) -> String {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
-    let response = server.post(&home.token(maker), "/transactions", "asked", &body).await;
+    let response = server.post(&home.token(initiator), "/transactions", "asked", &body).await;
     response.text("proposal")
 }
 
@@ -64,14 +64,14 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
 }
 
 #[tokio::test]
-async fn the_maker_an_outsider_and_a_wrong_signature_do_not_count() {
+async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let proposal = request_payment(&home, &server, "cyd").await;
     let path = format!("/approvals/{proposal}");
     let own = server.signed(&home, "cyd", &proposal).await;
-    let maker = server.post(&home.token("cyd"), &path, "a", &own).await;
-    maker.is_problem(403, "refused/maker-checker");
+    let initiator = server.post(&home.token("cyd"), &path, "a", &own).await;
+    initiator.is_problem(403, "refused/maker-checker");
     // Another person's signature under one's own token.
     let bobs = server.signed(&home, "bob", &proposal).await;
     let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;

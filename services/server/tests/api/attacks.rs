@@ -121,7 +121,7 @@ async fn internal_fields_are_refused_and_not_ignored() {
     let ian = home.token("ian");
     let mut pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let extra = [
-        ("maker", json!(person("ada"))),
+        ("initiator", json!(person("ada"))),
         ("proposal", json!(ID)),
         ("state", json!("approved")),
         ("quorum", json!([])),

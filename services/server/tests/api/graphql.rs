@@ -99,7 +99,7 @@ async fn queries_that_are_too_deep_or_too_wide_are_refused() {
     let limits = "[limits]\ngraphql_depth = 3\ngraphql_complexity = 50\n";
     let server = home.serve_with(limits).await;
     let eve = home.token("eve");
-    let deep = "{ transactions(limit: 1) { items { maker } } }";
+    let deep = "{ transactions(limit: 1) { items { initiator } } }";
     assert!(server.graphql(&eve, deep).await["errors"].is_null());
     let deeper = "{ wallets(limit: 1) { items { custody { debits } } } }";
     let refused = server.graphql(&eve, deeper).await;

@@ -257,7 +257,7 @@ async fn only_administrators_see_and_set_addresses_of_others() {
 }
 
 #[tokio::test]
-async fn only_the_maker_names_a_proposed_person_and_only_once() {
+async fn only_the_initiator_names_a_proposed_person_and_only_once() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");

@@ -100,7 +100,7 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
 }
 
 #[tokio::test]
-async fn the_maker_calls_off_an_approved_payment() {
+async fn the_initiator_calls_off_an_approved_payment() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");

@@ -136,7 +136,7 @@ async fn a_cancelled_payment_has_no_hold() {
     let response = server.post(&ian, "/transactions", "t", &body).await;
     let path = format!("/transactions/{}/cancel", response.text("transaction"));
     let stranger = server.post(&cyd, &path, "c", &json!({})).await;
-    stranger.is_problem(422, "refused/not-the-maker");
+    stranger.is_problem(422, "refused/not-the-initiator");
     let cancelled = server.post(&ian, &path, "c", &json!({})).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     assert_eq!(server.post(&ian, &path, "c", &json!({})).await, cancelled);

@@ -25,7 +25,7 @@ use super::{
 pub(super) struct Connection {
     slot: Slot,
     serial: String,
-    /// The token's maker, model and firmware.
+    /// The token's manufacturer, model and firmware.
     pub(super) description: String,
     /// The session that logged in. Always open, because closing a process's last session logs it out.
     login_session: Mutex<Session>,
@@ -158,7 +158,7 @@ fn connect(
     })
 }
 
-/// Returns the token's maker, model and firmware, in visible ASCII with single spaces.
+/// Returns the token's manufacturer, model and firmware, in visible ASCII with single spaces.
 fn describe(module: &Pkcs11, slot: Slot) -> Result<String, HsmError> {
     let token = module.get_token_info(slot).map_err(|error| failed("C_GetTokenInfo", &error))?;
     let firmware = token.firmware_version();

@@ -113,7 +113,7 @@ impl HsmToken {
         &self.settings.label
     }
 
-    /// The maker, model and firmware that the token reported at the last login. `None` while it isn't connected.
+    /// The manufacturer, model and firmware that the token reported at the last login. `None` while it isn't connected.
     /// Never waits for the token.
     pub fn description(&self) -> Option<String> {
         match &self.connection.try_read().ok()?.state {

@@ -215,14 +215,15 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
         ("clearance-of-smaller-payment", |f, c| {
             let (before, second) = (f.head(), second_of(f));
             let (request, command) = request(f, c, PAID, Some(&second));
-            let Command::RequestTransfer { intent, proposal, maker, expires_at } = command.clone()
+            let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
+                command.clone()
             else {
                 panic!()
             };
             // The compliance server reads another log than the signers.
             let mut shown = f.clone();
             let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
-            shown.run(Command::RequestTransfer { intent, proposal, maker, expires_at });
+            shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
             f.run(command);
             let cleared = answer(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             write(f, before, cleared)
@@ -297,8 +298,8 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         ("compliance-asks-for-payment", |f, c| {
             let (before, (_, mut command)) = (f.head(), c.request(f));
             let events = f.decide(command.clone());
-            let Command::RequestTransfer { maker, .. } = &mut command else { panic!() };
-            *maker = SERVER;
+            let Command::RequestTransfer { initiator, .. } = &mut command else { panic!() };
+            *initiator = SERVER;
             f.force(command, events);
             written(f, before)
         }),

@@ -11,7 +11,7 @@ use strongroom_domain::wallet::{Created, Tier, WalletEvent};
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, Stream, WalletId};
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{BEN, CAT, MAKER, clock},
+    names::{BEN, CAT, INITIATOR, clock},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
@@ -124,7 +124,7 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
             proposal,
             plan: plan.clone(),
             cosigners: vec![cosigner],
-            maker: MAKER,
+            initiator: INITIATOR,
             expires_at,
         };
         // One version was shown to people, the other is in the log.
@@ -150,8 +150,9 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = ledger.now.plus_seconds(86_400);
         let requested =
-            ChangeRequested { change: change.clone(), epoch: 2, proposal, maker: MAKER };
-        let command = Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at };
+            ChangeRequested { change: change.clone(), epoch: 2, proposal, initiator: INITIATOR };
+        let command =
+            Command::RequestKeyChange { proposal, change, initiator: INITIATOR, expires_at };
         ledger.force_event(command, Stream::Key(key), KeyEvent::from(requested));
     });
     let unproven = cluster.unproven(Protocol::MultisigP2tr).0;
@@ -164,7 +165,7 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
             let network = NETWORK;
             let key = unproven;
             let tier = Tier::Hot;
-            let command = Command::CreateWallet { wallet, network, key, tier, person: MAKER };
+            let command = Command::CreateWallet { wallet, network, key, tier, person: INITIATOR };
             let created = WalletEvent::from(Created { network, key, tier });
             ledger.force_event(command, Stream::Wallet(wallet), created);
         },

@@ -22,7 +22,7 @@ use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
     ProposalId, Spends, WalletId, statement,
 };
-use strongroom_domain_testkit::{TestLedger, names::MAKER};
+use strongroom_domain_testkit::{TestLedger, names::INITIATOR};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{CHANGE, COIN, DEPOSIT, FEE, TransferRequest},
@@ -73,7 +73,13 @@ pub(super) fn request(
     let plan = CeremonyPlan { key, protocol, threshold: 2, participants };
     let expires_at = cluster.ledger.now.plus_seconds(86_400);
     let cosigners = vec![cosigner];
-    cluster.ledger.run(Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at });
+    cluster.ledger.run(Command::RequestKey {
+        proposal,
+        plan,
+        cosigners,
+        initiator: INITIATOR,
+        expires_at,
+    });
     (key, proposal)
 }
 
@@ -163,10 +169,16 @@ impl Cluster {
         let signers = self.cosigners.map(|signer| self.id(signer)).to_vec();
         let ledger = &mut self.ledger;
         let network = NETWORK;
-        ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: MAKER });
+        ledger.run(Command::CreateWallet {
+            wallet,
+            network,
+            key,
+            tier: Tier::Hot,
+            person: INITIATOR,
+        });
         let client = ClientId(Uuid::now_v7());
         let asset = NETWORK.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
         let active = ledger.state.keys[&key].active().unwrap().clone();
         for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
             let address = key_address(&active, NETWORK, path).unwrap();

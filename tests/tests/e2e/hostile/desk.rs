@@ -11,7 +11,7 @@ use strongroom_domain::key::{
 };
 use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
-use strongroom_domain_testkit::names::{ANN, BEN, CAT, MAKER, clock};
+use strongroom_domain_testkit::names::{ANN, BEN, CAT, INITIATOR, clock};
 use strongroom_sandbox::deployment::Programs;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
 use uuid::Uuid;
@@ -149,7 +149,12 @@ pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
     let change = KeyChange { key, dropped: [id].into(), joining, helpers: Vec::new() };
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = cluster.ledger.now.plus_seconds(86_400);
-    cluster.ledger.run(Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at });
+    cluster.ledger.run(Command::RequestKeyChange {
+        proposal,
+        change,
+        initiator: INITIATOR,
+        expires_at,
+    });
     cluster.ledger.reach_quorum(proposal);
     cluster.ledger.state.keys[&key].existing().unwrap().change.as_ref().unwrap().epoch
 }
@@ -238,7 +243,7 @@ fn shards_of_two_shares_need_different_officers() {
     cluster.settle(&[0]);
     back_up(&mut cluster, 0, key, &OFFICERS[..2]);
     // This supersedes the first backup in the state, but the first one's shards still work.
-    back_up(&mut cluster, 0, key, &[OFFICERS[2], MAKER]);
+    back_up(&mut cluster, 0, key, &[OFFICERS[2], INITIATOR]);
     cluster.settle(&[1]);
 
     let folder = cluster.root.path().join("shards");

@@ -144,13 +144,13 @@ fn forged_answers() -> Vec<(&'static str, Lie)> {
             answer(f, &request, DAN, None, None);
             written(f, before)
         }),
-        ("answer-makers-own-approval", |f, c| {
+        ("answer-initiators-own-approval", |f, c| {
             let before = f.head();
             let (request, command) = c.request(f);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
-            f.run(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at });
+            f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
             answer(f, &request, ANN, None, None);
             written(f, before)
         }),
@@ -172,22 +172,22 @@ fn forged_answers() -> Vec<(&'static str, Lie)> {
         }),
         ("answer-approval-after-its-end", |f, c| {
             let (before, (request, command)) = (f.head(), c.request(f));
-            let Command::RequestTransfer { intent, proposal, maker, .. } = command else {
+            let Command::RequestTransfer { intent, proposal, initiator, .. } = command else {
                 panic!()
             };
             let expires_at = f.now.plus_seconds(1);
-            f.run(Command::RequestTransfer { intent, proposal, maker, expires_at });
+            f.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
             f.wait(2);
             answer(f, &request, BEN, None, None);
             written(f, before)
         }),
-        ("answer-approval-by-maker-under-other-name", |f, c| {
+        ("answer-approval-by-initiator-under-other-name", |f, c| {
             let before = f.head();
             let (request, command) = c.request(f);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
-            f.run(Command::RequestTransfer { intent, proposal, maker: ANN, expires_at });
+            f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
             let text = f.statement(request.proposal, BEN, Answer::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
             written(f, before)

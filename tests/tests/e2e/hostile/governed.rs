@@ -22,7 +22,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
     genesis::{quorum, rule},
-    names::{BEN, CAT, DAN, MAKER, OLA, clock, key_of, label},
+    names::{BEN, CAT, DAN, INITIATOR, OLA, clock, key_of, label},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -45,7 +45,7 @@ const MOST: u128 = 500_000;
 pub(super) fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3_600);
-    (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
+    (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
 }
 
 pub(super) fn ask(ledger: &mut TestLedger, subject: Subject) -> ProposalId {
@@ -135,13 +135,15 @@ pub(super) fn request(
     to: Option<&Address>,
 ) -> (TransferRequest, Command) {
     let (mut request, command) = c.request(ledger);
-    let Command::RequestTransfer { proposal, maker, expires_at, .. } = command else { panic!() };
+    let Command::RequestTransfer { proposal, initiator, expires_at, .. } = command else {
+        panic!()
+    };
     request.intent.amount = Amount::new(amount);
     if let Some(address) = to {
         request.intent.destination = address.clone();
     }
     let intent = request.intent.clone();
-    (request, Command::RequestTransfer { intent, proposal, maker, expires_at })
+    (request, Command::RequestTransfer { intent, proposal, initiator, expires_at })
 }
 
 pub(super) fn next(ledger: &TestLedger) -> Policy {
@@ -242,13 +244,13 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-tightening-by-no-officer", |f, _| {
             let policy = next(f);
-            tightened(f, policy, MAKER)
+            tightened(f, policy, INITIATOR)
         }),
         ("rule-rights-that-nobody-gave", |f, _| {
             let before = f.head();
             let (roles, groups) = ([Role::Approver].into(), [label("board")].into());
             let subject =
-                Subject::People(PeopleChange::ChangeRights { person: MAKER, roles, groups });
+                Subject::People(PeopleChange::ChangeRights { person: INITIATOR, roles, groups });
             let proposal = ask(f, subject);
             let mut two = f.clone();
             two.approve(proposal, &[BEN]);
@@ -273,7 +275,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-quarantine-by-no-officer", |f, c| {
             let before = f.head();
-            quarantine(f, c.signers[0], MAKER);
+            quarantine(f, c.signers[0], INITIATOR);
             written(f, before)
         }),
         ("rule-quarantine-twice", |f, c| {
@@ -483,13 +485,14 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
                 let events = f.decide(command.clone());
                 f.run(command.clone());
                 f.reach_quorum(request.proposal);
-                let Command::RequestTransfer { mut intent, proposal, maker, expires_at } = command
+                let Command::RequestTransfer { mut intent, proposal, initiator, expires_at } =
+                    command
                 else {
                     panic!()
                 };
                 let change: Rewrite = $change;
                 change(&mut intent, f);
-                let again = Command::RequestTransfer { intent, proposal, maker, expires_at };
+                let again = Command::RequestTransfer { intent, proposal, initiator, expires_at };
                 f.force(again, events);
                 written(f, before)
             })

@@ -26,7 +26,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::withdrawal_intent,
-    names::{MAKER, clock, label},
+    names::{INITIATOR, clock, label},
 };
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
 use strongroom_store::{Append, AppendLog as _};
@@ -105,7 +105,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
     let wallet = WalletId(Uuid::now_v7());
     let network = NETWORK;
     let tier = Tier::Hot;
-    cluster.ledger.run(Command::CreateWallet { wallet, network, key, tier, person: MAKER });
+    cluster.ledger.run(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR });
     let signers = SIGNERS.map(|signer| cluster.id(signer)).to_vec();
     // No test derives its addresses.
     let public_key = [0; 33];
@@ -200,7 +200,7 @@ fn pays(from: &TestWallet, to: Address, amount: u128) -> Intent {
 fn request(ledger: &TestLedger, intent: Intent) -> (ProposalId, Command) {
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3_600);
-    (proposal, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+    (proposal, Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
 }
 
 fn lapse(transfer: TransferId) -> Command {

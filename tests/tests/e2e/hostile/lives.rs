@@ -20,7 +20,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{quorum, quorums, rule},
-    names::{ANN, BEN, MAKER, OLA, clock, public},
+    names::{ANN, BEN, INITIATOR, OLA, clock, public},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
@@ -76,9 +76,9 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
 /// Requests a payment that can be approved for only a minute.
 fn brief(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     let (request, command) = wallet.request(ledger);
-    let Command::RequestTransfer { intent, proposal, maker, .. } = command else { panic!() };
+    let Command::RequestTransfer { intent, proposal, initiator, .. } = command else { panic!() };
     let expires_at = ledger.now.plus_seconds(60);
-    ledger.run(Command::RequestTransfer { intent, proposal, maker, expires_at });
+    ledger.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
     request
 }
 
@@ -98,8 +98,8 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         ("life-cancelled", |w, c| {
             let f = &mut w.ledger;
             let request = c.ask(f);
-            let (proposal, maker) = (request.proposal, MAKER);
-            f.run(Command::CancelProposal { proposal, person: maker });
+            let (proposal, initiator) = (request.proposal, INITIATOR);
+            f.run(Command::CancelProposal { proposal, person: initiator });
             request.intent.transfer
         }),
         ("life-rejected", |w, c| {
@@ -244,7 +244,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = cluster.ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();
-    cluster.ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     let reply = cluster.reader(0).commit(transfer, 1);
     answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &reply);
     cluster.pays(&account);

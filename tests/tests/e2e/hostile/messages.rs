@@ -13,7 +13,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{quorum, rule},
-    names::{BEN, CAT, MAKER, clock, evidence, key_of, label, public},
+    names::{BEN, CAT, INITIATOR, clock, evidence, key_of, label, public},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _,
@@ -136,7 +136,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let accounts = [(); 10].map(|()| AccountId(Uuid::now_v7()));
     for account in accounts {
         let (client, asset) = (ClientId(Uuid::now_v7()), NETWORK.native_asset());
-        cluster.ledger.run(Command::OpenAccount { account, client, asset, person: MAKER });
+        cluster.ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
     }
     let attacker = accounts[0];
     let share = |account| (account, Amount::new(if account == attacker { COIN - 9 } else { 1 }));
@@ -148,7 +148,7 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     });
     let proposal = subject.proposal_id().unwrap();
     let expires_at = cluster.ledger.now.plus_seconds(3_600);
-    cluster.ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
 
     // The server leaves out each line that names the attacker's account.
     let shown = message(&cluster.ledger, proposal);

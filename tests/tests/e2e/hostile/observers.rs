@@ -28,7 +28,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
     genesis::{person, quorum, quorums, rule},
-    names::{MAKER, OLA, clock, key_of, label, public, sign},
+    names::{INITIATOR, OLA, clock, key_of, label, public, sign},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -251,9 +251,9 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
             let to = strange_address(ether.network);
             let subject = Withhold { deposit, ending, to, record: Digest([6; 32]) }.into();
             let proposal = ProposalId(Uuid::now_v7());
-            let maker = COMPLIANCE_OFFICER;
+            let initiator = COMPLIANCE_OFFICER;
             let expires_at = ledger.now.plus_seconds(3_600);
-            write_unobserved(ledger, Command::Propose { proposal, subject, maker, expires_at });
+            write_unobserved(ledger, Command::Propose { proposal, subject, initiator, expires_at });
         }),
         ("observer-difference-credited-unobserved", |ledger, ether| {
             let difference = DifferenceId(Uuid::now_v7());
@@ -340,7 +340,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
     };
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3_600);
-    ledger.run(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at });
+    ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
     let authorise = |number: u8| Command::AuthoriseAttempt {
         transfer,

@@ -27,7 +27,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::quorum,
-    names::{ANN, BEN, CAT, MAKER, OLA, label},
+    names::{ANN, BEN, CAT, INITIATOR, OLA, label},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet, ledger_for,
@@ -113,7 +113,7 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
         ("question-longer-life", |f, c| {
             opened_as(f, c, |opened| opened.expires_at = opened.expires_at.plus_seconds(3_600))
         }),
-        ("question-another-maker", |f, c| opened_as(f, c, |opened| opened.maker = ANN)),
+        ("question-another-initiator", |f, c| opened_as(f, c, |opened| opened.initiator = ANN)),
         ("question-lower-quorum-than-policys", |f, c| {
             let (before, (_, command)) = (f.head(), c.request(f));
             instead_of_last(f, command, |event| {
@@ -294,11 +294,15 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-label-of-invented-proposal", |f, c| {
             let before = f.head();
-            let (wallet, maker) = (LabelTarget::Wallet(c.id), MAKER);
-            f.run(Command::ChangeLabel { labelled: wallet, label: label("hot"), person: maker });
+            let (wallet, initiator) = (LabelTarget::Wallet(c.id), INITIATOR);
+            f.run(Command::ChangeLabel {
+                labelled: wallet,
+                label: label("hot"),
+                person: initiator,
+            });
             // The command can't name a proposal.
             let command =
-                Command::ChangeLabel { labelled: wallet, label: label("cold"), person: maker };
+                Command::ChangeLabel { labelled: wallet, label: label("cold"), person: initiator };
             let proposal = Some(ProposalId(Uuid::now_v7()));
             let changed = LabelChanged { labelled: wallet, label: label("cold"), proposal };
             f.force_event(command, Stream::Labels, LabelEvent::from(changed));

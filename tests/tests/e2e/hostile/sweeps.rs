@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::placeholder_proof,
-    names::{MAKER, clock},
+    names::{INITIATOR, clock},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -68,7 +68,7 @@ pub(super) fn rotate(ledger: &mut TestLedger, rotation: Rotation) -> ProposalId 
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3600);
     let subject = Subject::Rotate(rotation);
-    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
     proposal
 }
@@ -164,7 +164,7 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
     cluster.rejects("rotation-without-a-quorum", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.new);
         let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, maker: MAKER };
+        let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
         let event = WalletEvent::from(approved);
         ledger.run_and_add(command, Stream::Wallet(wallets.old.id), event);
     });
@@ -220,7 +220,7 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
     cluster.rejects("rotation-to-another-successor-afterwards", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.other);
         let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, maker: MAKER };
+        let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
         ledger.force_event(command, Stream::Wallet(wallets.old.id), WalletEvent::from(approved));
     });
 }
@@ -317,7 +317,7 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3600);
     let request = TransferRequest { intent: intent.clone(), proposal };
-    ledger.run(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at });
+    ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
     old.authorise_honestly(ledger, &request, &coin);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);

@@ -2,7 +2,7 @@
 //! one fails in many ways, and the other must pay meanwhile. Then the first is repaired, and must pay when the other
 //! fails.
 //!
-//! The key was created in the HSM of signer [`MAKER`], and copied to that of signer [`COPY`]. The HSMs are tokens of
+//! The key was created in the HSM of signer [`CREATOR`], and copied to that of signer [`COPY`]. The HSMs are tokens of
 //! SoftHSM, which are folders. To unplug one, a test moves its folder away.
 
 use std::fs;
@@ -12,7 +12,7 @@ use serde_json::Value;
 use strongroom_sandbox::deployment::{Deployment, Hang, Networks};
 use strongroom_sandbox::journey::{Payment, TIMEOUT};
 
-use super::pool::{COPY, MAKER, pays_by, prepare_pool, token};
+use super::pool::{COPY, CREATOR, pays_by, prepare_pool, token};
 
 /// The token's files that contain keys.
 fn objects(token: &Path) -> Vec<PathBuf> {
@@ -56,38 +56,38 @@ fn pays_while_key_files_are_damaged(
         strongroom.signers[COPY].kill();
         strongroom.signers[COPY].start();
     }
-    pays_by(strongroom, payment, MAKER);
+    pays_by(strongroom, payment, CREATOR);
     for (path, bytes) in &whole {
         fs::write(path, bytes).unwrap();
     }
-    let maker = token(strongroom, MAKER);
-    let away = strongroom.signers[MAKER].folder.join("away");
-    fs::rename(&maker, &away).unwrap();
+    let creator = token(strongroom, CREATOR);
+    let away = strongroom.signers[CREATOR].folder.join("away");
+    fs::rename(&creator, &away).unwrap();
     pays_by(strongroom, payment, COPY);
-    fs::rename(&away, &maker).unwrap();
+    fs::rename(&away, &creator).unwrap();
 }
 
 #[test]
 fn if_one_member_of_a_pool_fails_the_other_pays() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = prepare_pool(&mut strongroom);
-    pays_by(&strongroom, &payment, MAKER);
+    pays_by(&strongroom, &payment, CREATOR);
 
     // The server lists the keys that a signer can't use, as long as that lasts.
     let shows = |strongroom: &Deployment, some: bool| {
         let client = strongroom.desk.initiator();
         client.wait("/signers", TIMEOUT, |page| {
             let mut signers = page["items"].as_array().unwrap().iter();
-            let maker = strongroom.desk.signers[MAKER].as_str();
-            let maker = signers.find(|signer| signer["signer"] == maker).unwrap();
-            let unusable = maker["unusable"].as_array().unwrap();
+            let creator = strongroom.desk.signers[CREATOR].as_str();
+            let creator = signers.find(|signer| signer["signer"] == creator).unwrap();
+            let unusable = creator["unusable"].as_array().unwrap();
             let ours = |entry: &Value| entry["key"] == payment.custody.key.as_str();
             unusable.iter().any(ours) == some
         });
     };
     shows(&strongroom, false);
-    let there = token(&strongroom, MAKER);
-    let away = strongroom.signers[MAKER].folder.join("away");
+    let there = token(&strongroom, CREATOR);
+    let away = strongroom.signers[CREATOR].folder.join("away");
     fs::rename(&there, &away).unwrap();
     pays_by(&strongroom, &payment, COPY);
     shows(&strongroom, true);
@@ -95,7 +95,7 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     shows(&strongroom, false);
 
     // Each is unplugged in turn. The one that pays was unplugged before, so it must have recovered.
-    for (failing, paying) in [(COPY, MAKER), (MAKER, COPY)] {
+    for (failing, paying) in [(COPY, CREATOR), (CREATOR, COPY)] {
         let there = token(&strongroom, failing);
         let away = strongroom.signers[failing].folder.join("away");
         fs::rename(&there, &away).unwrap();
@@ -108,27 +108,27 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     }
 
     // A call of the token's library doesn't return.
-    let hang = Hang::begin(&token(&strongroom, MAKER));
+    let hang = Hang::begin(&token(&strongroom, CREATOR));
     pays_by(&strongroom, &payment, COPY);
     drop(hang);
 
     // A signer that starts meanwhile is up, and can sign when the calls return.
-    let hang = Hang::begin(&token(&strongroom, MAKER));
-    strongroom.signers[MAKER].kill();
-    strongroom.signers[MAKER].start();
+    let hang = Hang::begin(&token(&strongroom, CREATOR));
+    strongroom.signers[CREATOR].kill();
+    strongroom.signers[CREATOR].start();
     pays_by(&strongroom, &payment, COPY);
     drop(hang);
     strongroom.signers[COPY].kill();
-    pays_by(&strongroom, &payment, MAKER);
+    pays_by(&strongroom, &payment, CREATOR);
     strongroom.signers[COPY].start();
 
     // The process with the token is stopped, continued, and killed.
     strongroom.signers[COPY].signal("STOP");
-    pays_by(&strongroom, &payment, MAKER);
+    pays_by(&strongroom, &payment, CREATOR);
     strongroom.signers[COPY].signal("CONT");
-    strongroom.signers[MAKER].kill();
+    strongroom.signers[CREATOR].kill();
     pays_by(&strongroom, &payment, COPY);
-    strongroom.signers[MAKER].start();
+    strongroom.signers[CREATOR].start();
     strongroom.audit();
 }
 
@@ -138,7 +138,7 @@ fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
     let payment = prepare_pool(&mut strongroom);
     let desk = &strongroom.desk;
     let mut transfers = Vec::new();
-    let faults = [None, Some(MAKER), None, Some(COPY), Some(MAKER), None];
+    let faults = [None, Some(CREATOR), None, Some(COPY), Some(CREATOR), None];
     for failing in faults {
         let moved = failing.map(|failing| {
             let there = token(&strongroom, failing);

@@ -1,5 +1,5 @@
 //! The pool: two signers whose HSMs have the same key, and a wallet on Ethereum from which either can pay alone. A key
-//! is created in the HSM of one, the *maker*, and its operator copies it to the HSM of the other.
+//! is created in the HSM of one, the *creator*, and its operator copies it to the HSM of the other.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
 /// The signer whose token creates the key, and the one whose token gets a copy.
-pub(super) const MAKER: usize = 3;
+pub(super) const CREATOR: usize = 3;
 pub(super) const COPY: usize = 2;
 
 /// The folder in which SoftHSM keeps a signer's token.
@@ -19,29 +19,29 @@ pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
     strongroom_sandbox::deployment::token(&strongroom.signers[signer])
 }
 
-/// Gives the second signer an HSM with a copy of all that the maker's has, and restarts it. Keys that the maker creates
+/// Gives the second signer an HSM with a copy of all that the creator's has, and restarts it. Keys that the creator creates
 /// later must be copied again.
 pub(super) fn give_twin(strongroom: &mut Deployment) {
-    let of_maker = strongroom.signers[MAKER].hsm.clone().unwrap();
-    strongroom_sandbox::deployment::give_twin(&of_maker, &mut strongroom.signers[COPY]);
+    let of_creator = strongroom.signers[CREATOR].hsm.clone().unwrap();
+    strongroom_sandbox::deployment::give_twin(&of_creator, &mut strongroom.signers[COPY]);
 }
 
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for it.
 pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     let desk = &strongroom.desk;
     let client = desk.initiator();
-    let holders = [&desk.signers[MAKER], &desk.signers[COPY]];
+    let holders = [&desk.signers[CREATOR], &desk.signers[COPY]];
     let request = json!({"protocol": protocol, "threshold": 1, "participants": holders});
     let answer = client.post("/keys", &request).ok();
     desk.approve(&text(&answer, "proposal"));
     let path = format!("/keys/{}", text(&answer, "key"));
-    // The maker has confirmed. The other signer says what its operator must do, and the ceremony
+    // The creator has confirmed. The other signer says what its operator must do, and the ceremony
     // waits.
     client.wait(&path, TIMEOUT, |key| {
         let waiting = key["waiting"].as_str().unwrap_or_default();
         waiting.contains("copy it from the token") && waiting.contains(holders[1].as_str())
     });
-    replicate(&token(strongroom, MAKER), &token(strongroom, COPY));
+    replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));
     client.wait(&path, TIMEOUT, |key| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
         key["state"] == "active" && key["proof"] != "awaited"

@@ -68,7 +68,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
         Scope { wallet_tiers: BTreeSet::from([Tier::Hot]), ..Scope::default() },
         Scope { clients: BTreeSet::from([ClientId(id(5))]), ..Scope::default() },
         Scope { destinations: BTreeSet::from([label("exchange")]), ..Scope::default() },
-        Scope { initiators: BTreeSet::from([PersonId(id(MAKER))]), ..Scope::default() },
+        Scope { initiators: BTreeSet::from([PersonId(id(INITIATOR))]), ..Scope::default() },
         Scope {
             over: Some(Threshold::Amount { asset: LTC, units: Amount::new(99) }),
             ..Scope::default()

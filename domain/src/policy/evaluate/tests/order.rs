@@ -73,8 +73,8 @@ proptest! {
             prop_assert!(any(EffectKind::Permit) && any(EffectKind::MaxFee));
             prop_assert!(policy.label(input.intent.network(), &input.intent.destination).is_some());
             prop_assert!(quorums.check().is_ok());
-            let maker = [input.maker].into();
-            prop_assert!(quorums.still_possible_without(&maker));
+            let initiator = [input.initiator].into();
+            prop_assert!(quorums.still_possible_without(&initiator));
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) const PEOPLE: [(&str, PersonId, &[&str]); 6] = [
     ("ada", names::CAT, &["approver"]),
     ("bob", names::ANN, &["approver"]),
     ("cyd", names::BEN, &["approver", "initiator"]),
-    ("ian", names::MAKER, &["initiator"]),
+    ("ian", names::INITIATOR, &["initiator"]),
     ("eve", names::AUDITOR, &["auditor"]),
     ("kim", names::ADA, &["administrator"]),
 ];

@@ -8,7 +8,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{SessionPurpose, SignerResponse},
 };
-use strongroom_domain_testkit::names::{MAKER, clock};
+use strongroom_domain_testkit::names::{INITIATOR, clock};
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
@@ -22,7 +22,12 @@ impl Cluster {
         let key = change.key;
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = self.ledger.now.plus_seconds(86_400);
-        self.ledger.run(Command::RequestKeyChange { proposal, change, maker: MAKER, expires_at });
+        self.ledger.run(Command::RequestKeyChange {
+            proposal,
+            change,
+            initiator: INITIATOR,
+            expires_at,
+        });
         self.ledger.reach_quorum(proposal);
         self.epoch_of(key)
     }

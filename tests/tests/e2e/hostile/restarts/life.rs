@@ -14,7 +14,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    names::{MAKER, OLA, clock},
+    names::{INITIATOR, OLA, clock},
 };
 use strongroom_sandbox::logged::events;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::FEE};
@@ -88,7 +88,7 @@ fn proven_wallet(cluster: &mut Cluster) {
         network,
         key,
         tier: Tier::Hot,
-        person: MAKER,
+        person: INITIATOR,
     });
 }
 
@@ -100,7 +100,7 @@ fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();
-    ledger.run(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+    ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
 }
 
